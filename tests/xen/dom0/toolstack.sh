@@ -42,6 +42,7 @@ console_says() { grep -q "$2" "$(console "$1")" 2>/dev/null; }
 domid() { xl domid "$1" 2>/dev/null; }
 tree_of() { echo "/local/domain/$1"; }
 exists() { xs exists "$1" 2>/dev/null; }
+connected() { [ "$(xs read "$1/state")" = 4 ]; }
 
 # make_disk FILE: an image that begins with a sentence for the guest to read.
 make_disk() {

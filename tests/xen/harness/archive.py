@@ -53,9 +53,12 @@ class Archive:
         self.entries[str(path)] = (stat.S_IFLNK | 0o777, target.encode())
 
     def text(self, path, content, mode=0o644):
+        self.data(path, content.encode(), mode)
+
+    def data(self, path, content, mode=0o644):
         path = merged(path)
         self.directory(path.parent)
-        self.entries[str(path)] = (stat.S_IFREG | mode, content.encode())
+        self.entries[str(path)] = (stat.S_IFREG | mode, content)
 
     def add(self, source, path, mode=None):
         """A file, and if it is a program, the libraries it needs."""

@@ -6,8 +6,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from .errors import SetupError
+from .packages import XEN
 
-XEN_BIN = "/usr/lib/xen-4.17/bin"
+XEN_BIN = f"/usr/lib/xen-{XEN}/bin"
 PID_FILE = "/run/xen/xenstored.pid"
 # What a daemon without journal cannot pass: the first asks for survival, the second for history.
 ONLY_OURS = ["kill9", "history"]

@@ -14,12 +14,12 @@ DOM0_PROGRAMS = ["libxl-save-helper", "lsevtchn", "oxenstored", "xen-init-dom0",
 DOM0_PROGRAMS += ["xenstore-control", "xenstored", "xl"]
 # In the order in which they are loaded.
 DOM0_MODULES = ["xen-privcmd", "xenfs", "xen-evtchn", "xen-gntdev", "xen-gntalloc", "xen-blkback"]
-DOM0_MODULES += ["loop"]
+DOM0_MODULES += ["loop", "xen-netback", "llc", "stp", "bridge"]
 # The hot-plug script for disks wants these real: busybox's differ in options and in locking.
 DOM0_FROM_HOST = ["/usr/bin/bash", "/usr/bin/flock", "/usr/sbin/losetup"]
 # What takes the capabilities from the daemon.
 DOM0_FROM_HOST += ["/usr/bin/setpriv"]
-GUEST_MODULES = ["xen-blkfront"]
+GUEST_MODULES = ["xen-blkfront", "xen-netfront", "xen-evtchn", "xen-gntdev", "xen-gntalloc"]
 
 
 def base(tree):
@@ -36,6 +36,7 @@ def base(tree):
     archive.add(tree.file("/bin/busybox"), "/usr/bin/busybox", 0o755)
     for tool in TOOLS:
         archive.add(tree.file(tool), tool, 0o755)
+    add_compiled(archive, "vchan", "xenvchan")
     return archive
 
 
@@ -51,24 +52,24 @@ def finish(archive, tree):
 
 def add_modules(archive, tree, role, names):
     for number, name in enumerate(names):
-        archive.add(tree.module(role, name), f"/vxs/modules/{number}-{name}.ko", 0o644)
+        archive.data(f"/vxs/modules/{number:02}-{name}.ko", tree.module(role, name))
 
 
-def compile_probe(directory):
-    """The guests' test program."""
-    program = Path(directory) / "probe"
-    command = ["cc", "-O1", "-Wall", "-Wextra", "-o", str(program)]
-    command += [str(HERE / "guest/probe.c"), "-lxenstore"]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise SetupError(f"guest/probe.c does not compile (libxen-dev?):\n{done.stderr}")
-    return program
+def add_compiled(archive, name, library):
+    """guest/NAME.c as the program /vxs/NAME."""
+    with tempfile.TemporaryDirectory(prefix="vxs-xen-") as scratch:
+        program = Path(scratch) / name
+        command = ["cc", "-O1", "-Wall", "-Wextra", "-o", str(program)]
+        command += [str(HERE / f"guest/{name}.c"), f"-l{library}"]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise SetupError(f"guest/{name}.c does not compile (libxen-dev?):\n{done.stderr}")
+        archive.add(program, f"/vxs/{name}", 0o755)
 
 
 def guest(tree):
     archive = base(tree)
-    with tempfile.TemporaryDirectory(prefix="vxs-xen-") as scratch:
-        archive.add(compile_probe(scratch), "/vxs/probe", 0o755)
+    add_compiled(archive, "probe", "xenstore")
     archive.library("libgcc_s.so.1")  # opened by name when libxenstore ends its thread
     archive.add(HERE / "guest/answer", "/vxs/answer", 0o755)
     archive.add(HERE / "guest/init", "/init", 0o755)

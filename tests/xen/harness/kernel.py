@@ -7,22 +7,24 @@ import subprocess
 import zlib
 
 from .errors import SetupError
+from .packages import XEN
 
 # Offsets in a bzImage, from the kernel's documented boot protocol (Documentation/arch/x86/boot.rst).
 SETUP_SECTORS = 0x1F1
 PAYLOAD = 0x248  # two 32-bit words: offset from the end of the set-up code, and length
 
 
-def unlz4(data):
+def unpack_by(program, data):
     # The kernel appends the unpacked size, which is no part of the stream.
-    done = subprocess.run(["lz4", "-d", "-c"], input=data[:-4], capture_output=True, check=False)
+    done = subprocess.run([program, "-d", "-c"], input=data[:-4], capture_output=True, check=False)
     return done.stdout
 
 
 DECOMPRESSORS = {
     b"\xfd7zX": lambda data: lzma.LZMADecompressor().decompress(data),
     b"\x1f\x8b": lambda data: zlib.decompressobj(31).decompress(data),
-    b"\x02!L\x18": unlz4,
+    b"\x02!L\x18": lambda data: unpack_by("lz4", data),
+    b"(\xb5/\xfd": lambda data: unpack_by("zstd", data),
 }
 
 
@@ -42,7 +44,7 @@ def unpack_kernel(image):
 def boot_files(tree, cache):
     """Paths of the plain files: {"xen", "dom0", "guest"}; made once per cache."""
     sources = {
-        "xen": (tree.file("/boot/xen-4.17-amd64.gz"), gzip.decompress),
+        "xen": (tree.file(f"/boot/xen-{XEN}-amd64.gz"), gzip.decompress),
         "dom0": (tree.file(f"/boot/vmlinuz-{tree.kernel_version('dom0')}"), unpack_kernel),
         "guest": (tree.file(f"/boot/vmlinuz-{tree.kernel_version('guest')}"), unpack_kernel),
     }

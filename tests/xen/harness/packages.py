@@ -6,6 +6,7 @@ scripts run. The cache is filled once; a run with a filled cache needs no networ
 
 import contextlib
 import fcntl
+import lzma
 import os
 import re
 import shutil
@@ -14,6 +15,10 @@ from pathlib import Path
 
 from .errors import SetupError
 
+# That of this release of Debian, such as "4.17".
+XEN = subprocess.check_output(
+    ["bash", "-c", '. tools/packages.sh && echo -n "$xen"'], cwd=Path(__file__).parents[3], text=True
+)
 # dom0 has real disks and loop devices; the cloud kernel, smaller, does for guests.
 KERNELS = {"dom0": "linux-image-amd64", "guest": "linux-image-cloud-amd64"}
 PACKAGES = [
@@ -24,13 +29,13 @@ PACKAGES = [
     "libxenforeignmemory1",
     "libxengnttab1",
     "libxenhypfs1",
-    "libxenmisc4.17",
+    f"libxenmisc{XEN}",
     "libxenstore4",
     "libxentoolcore1",
     "libxentoollog1",
     "libyajl2",
-    "xen-hypervisor-4.17-amd64",
-    "xen-utils-4.17",
+    f"xen-hypervisor-{XEN}-amd64",
+    f"xen-utils-{XEN}",
     "xen-utils-common",
     "xenstore-utils",
 ]
@@ -47,7 +52,7 @@ def apt(*command):
     try:
         done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     except FileNotFoundError as error:
-        raise SetupError(f"{command[0]} is missing: this test needs Debian 12") from error
+        raise SetupError(f"{command[0]} is missing: this test needs Debian 12 or 13") from error
     if done.returncode != 0:
         complaint = "\n  ".join(done.stderr.strip().splitlines()[-5:])
         raise SetupError(f"{' '.join(command[:3])} … failed:\n  {complaint}")
@@ -72,10 +77,10 @@ class PackageTree:
         self.root = root
 
     def file(self, path):
-        found = self.root / path.lstrip("/")
-        if not found.exists():
-            raise SetupError(f"{path} is in none of the unpacked packages ({self.root})")
-        return found
+        for place in (self.root, self.root / "usr"):  # where Debian 13 has /bin and /lib
+            if (found := place / path.lstrip("/")).exists():
+                return found
+        raise SetupError(f"{path} is in none of the unpacked packages ({self.root})")
 
     def kernel_version(self, role):
         cloud = role == "guest"
@@ -86,9 +91,10 @@ class PackageTree:
         raise SetupError(f"no kernel for {role} among the unpacked packages")
 
     def module(self, role, name):
-        directory = self.root / "lib/modules" / self.kernel_version(role)
-        for found in directory.rglob(f"{name}.ko"):
-            return found
+        """The bytes that the kernel loads."""
+        for found in self.file(f"/lib/modules/{self.kernel_version(role)}").rglob(f"{name}.ko*"):
+            data = found.read_bytes()
+            return lzma.decompress(data) if found.suffix == ".xz" else data
         raise SetupError(f"the kernel of {role} has no module {name}")
 
 

@@ -2,8 +2,6 @@
 # checks: guest front-end-connected back-end-connected guest-reads-dom0 dom0-reads-guest
 # shellcheck shell=dash
 
-connected() { [ "$(xs read "$1/state")" = 4 ]; }
-
 check guest ensure alpha /tmp/alpha.img
 id=$(domid alpha)
 check front-end-connected within 60 connected "$(tree_of "$id")/device/vbd/51712"

@@ -58,7 +58,7 @@ id=$(domid alpha)
 first=$(running)
 # By now the daemon has become what it will be: the file that a link may name.
 case $daemon_name in
-  vxs) other=/usr/lib/xen-4.17/bin/xenstored ;;
+  vxs) other=$(readlink /usr/sbin/xenstored) ;;
   *) other=/usr/sbin/vxenstored ;;
 esac
 swap there "$other" 21 xvde
