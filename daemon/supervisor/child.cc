@@ -12,6 +12,7 @@
 #include <cstring>
 #include <string_view>
 
+#include "daemon/host/process/c_strings.hh"
 #include "daemon/host/process/process_end.hh"
 #include "daemon/supervisor/message.hh"
 #include "store/crash_point.hh"
@@ -20,14 +21,6 @@ namespace vxs::supervisor {
 namespace {
 
 constexpr int kCannotRun = 127;
-
-std::vector<char*> pointers(std::vector<std::string>& strings) {
-  std::vector<char*> result;
-  result.reserve(strings.size() + 1);
-  for (auto& text : strings) result.push_back(text.data());
-  result.push_back(nullptr);
-  return result;
-}
 
 std::vector<std::string> environment_for(int channel) {
   std::vector<std::string> result;
@@ -116,8 +109,8 @@ process::StartResult<Child> Child::start(const Binary& binary,
   std::vector<std::string> words = arguments;
   words.front() = kDaemonName;
   std::vector<std::string> variables = environment_for(channel);
-  const auto argv = pointers(words);
-  const auto envp = pointers(variables);
+  const auto argv = process::c_strings(words);
+  const auto envp = process::c_strings(variables);
   const pid_t pid = ::fork();
   if (pid == 0) {
     become(binary, const_cast<char**>(argv.data()), const_cast<char**>(envp.data()), channel);

@@ -14,6 +14,7 @@
 #include <fstream>
 #include <string_view>
 
+#include "daemon/host/process/c_strings.hh"
 #include "daemon/supervisor/message.hh"
 #include "store/crash_point.hh"
 
@@ -162,9 +163,6 @@ process::StartError become(const HandOver& order,
     if (!undressed.pass(find(name))) return {name + " is not kept"};
   }
   std::vector<std::string> words = order.arguments;
-  std::vector<char*> argv;
-  for (auto& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
   std::vector<char*> environment;
   for (char** entry = environ; *entry != nullptr; ++entry) {
     if (!std::string_view(*entry).starts_with("VXENSTORED_")) environment.push_back(*entry);
@@ -177,7 +175,7 @@ process::StartError become(const HandOver& order,
     return process::start_error("cannot rename " + names.first, errno).value();
   }
   VXS_CRASH_POINT("supervisor-renamed");
-  ::execve(order.file.c_str(), argv.data(), environment.data());
+  ::execve(order.file.c_str(), process::c_strings(words).data(), environment.data());
   return process::start_error("cannot run " + order.file, errno).value();
 }
 
@@ -194,19 +192,17 @@ std::string installed_since() {
   return is_other ? file : std::string();
 }
 
-process::StartError become_installed(const std::string& file, int channel) {
+process::StartError become_installed(const std::string& file, int channel,
+                                     std::vector<std::string> variables) {
   std::ifstream stream("/proc/self/cmdline", std::ios::binary);
   std::vector<std::string> words;
   for (std::string word; std::getline(stream, word, '\0');) words.push_back(word);
-  std::vector<char*> argv;
-  for (auto& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
-  ::setenv(kAdoptVariable, std::to_string(channel).c_str(), 1);
+  variables.push_back(std::string(kAdoptVariable) + '=' + std::to_string(channel));
+  for (char** entry = environ; *entry != nullptr; ++entry) variables.emplace_back(*entry);
   (void)::fcntl(channel, F_SETFD, 0);
-  ::execv(file.c_str(), argv.data());
+  ::execve(file.c_str(), process::c_strings(words).data(), process::c_strings(variables).data());
   const auto error = process::start_error("cannot run " + file, errno).value();
   (void)::fcntl(channel, F_SETFD, FD_CLOEXEC);
-  ::unsetenv(kAdoptVariable);
   return error;
 }
 

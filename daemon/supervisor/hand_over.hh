@@ -53,7 +53,9 @@ void remove_prepared(const HandOver& order) noexcept;
 
 /// Becomes the program in this file, with the same command line, as a supervisor that goes on with
 /// the daemon at the other end of `channel` (kAdoptVariable). Signals stay blocked, so that none is
-/// lost. Returns only if that failed, with everything as it was.
-[[nodiscard]] process::StartError become_installed(const std::string& file, int channel);
+/// lost. `variables`: "NAME=VALUE", besides the environment. Returns only if that failed, with
+/// everything as it was.
+[[nodiscard]] process::StartError become_installed(const std::string& file, int channel,
+                                                   std::vector<std::string> variables);
 
 }  // namespace vxs::supervisor

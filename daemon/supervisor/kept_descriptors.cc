@@ -54,7 +54,8 @@ void KeptDescriptors::keep(const std::string& name, process::Descriptor fd) {
   // Each daemon gives again what it was given. Replacing it would leave the service manager without
   // it for a moment.
   if (const int kept = find(name); kept >= 0 && are_same(kept, fd.get())) return;
-  manager_.remove(name);
+  // The name of a client is never that of another connection.
+  if (kept_.contains(name) || !client_number(name)) manager_.remove(name);
   kept_.insert_or_assign(name, std::move(fd));
   manager_.store(name);
 }
@@ -64,6 +65,13 @@ bool KeptDescriptors::release(const std::string& name) {
   VXS_CRASH_POINT("supervisor-released");
   manager_.remove(name);
   return true;
+}
+
+void KeptDescriptors::release_unclaimed() {
+  const std::set<std::string> stored = manager_.stored();
+  for (const std::string& name : stored) {
+    if (!kept_.contains(name)) manager_.remove(name);
+  }
 }
 
 int KeptDescriptors::find(const std::string& name) const {

@@ -23,6 +23,9 @@ class KeptDescriptors {
   void keep(const std::string& name, process::Descriptor fd);
   /// False: there is none of this name.
   bool release(const std::string& name);
+  /// Takes from the service manager what is not kept here: connections that ended while the
+  /// supervisor became another program.
+  void release_unclaimed();
 
   /// -1: there is none.
   [[nodiscard]] int find(const std::string& name) const;

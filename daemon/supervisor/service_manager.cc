@@ -1,6 +1,7 @@
 #include "daemon/supervisor/service_manager.hh"
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <poll.h>
 #include <spdlog/spdlog.h>
 #include <sys/socket.h>
@@ -9,12 +10,14 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <cerrno>
 #include <charconv>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
 #include <optional>
+#include <sstream>
 #include <string_view>
 
 #include "store/crash_point.hh"
@@ -73,8 +76,18 @@ ServiceManager ServiceManager::from_environment(std::vector<Kept>& passed) {
   if (is_us(take("WATCHDOG_PID")) && manager.active()) {
     manager.watchdog_ = std::chrono::microseconds(number(interval).value_or(0));
   }
+  std::istringstream names(take(kStoredVariable));
+  for (std::string name; std::getline(names, name, ':');) manager.stored_.insert(name);
   manager.take_passed(passed);
   return manager;
+}
+
+std::vector<std::string> ServiceManager::variables() const {
+  assert(!has_pending());
+  if (!active()) return {};
+  return {"NOTIFY_SOCKET=" + address_, fmt::format("WATCHDOG_USEC={}", watchdog_.count()),
+          fmt::format("{}={:d}", kManagedVariable, restarts_us_),
+          fmt::format("{}={}", kStoredVariable, fmt::join(stored_, ":"))};
 }
 
 void ServiceManager::take_passed(std::vector<Kept>& passed) {

@@ -11,18 +11,11 @@
 #include <fstream>
 #include <iterator>
 
+#include "daemon/host/process/c_strings.hh"
 #include "daemon/supervisor/channel.hh"
 
 namespace vxs::supervisor {
 namespace {
-
-std::vector<char*> pointers(std::vector<std::string>& strings) {
-  std::vector<char*> result;
-  result.reserve(strings.size() + 1);
-  for (auto& text : strings) result.push_back(text.data());
-  result.push_back(nullptr);
-  return result;
-}
 
 std::vector<std::string> environment_with(const std::string& variable) {
   std::vector<std::string> result;
@@ -47,8 +40,9 @@ int spawn_process(pid_t& pid, const std::string& path, int channel,
   ::posix_spawnattr_setsigmask(&attributes, &none);
   ::posix_spawnattr_setsigdefault(&attributes, &all);
   ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-  const int error = ::posix_spawn(&pid, path.c_str(), &actions, &attributes,
-                                  pointers(arguments).data(), pointers(environment).data());
+  const int error =
+      ::posix_spawn(&pid, path.c_str(), &actions, &attributes, process::c_strings(arguments).data(),
+                    process::c_strings(environment).data());
   ::posix_spawnattr_destroy(&attributes);
   ::posix_spawn_file_actions_destroy(&actions);
   return error;

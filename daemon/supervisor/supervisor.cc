@@ -234,6 +234,7 @@ void Supervisor::handle(Message& message) {
 void Supervisor::child_is_ready(std::uint64_t room) {
   ready_since_ = Clock::now();
   acceptor_.set_room(room);
+  kept_.release_unclaimed();
   programs_.end_trial();
   VXS_CRASH_POINT("supervisor-ready");
   heard_child();
@@ -361,8 +362,8 @@ void Supervisor::wait() {
     VXS_CRASH_POINT("supervisor-handing");
     return kept_.find(name);
   });
-  // The daemon has to know every client by then.
-  if (renewal_ && !channel_.has_pending()) renew();
+  // Both have to know every client by then.
+  if (renewal_ && !channel_.has_pending() && !manager_.has_pending()) renew();
 
   std::vector<pollfd> watched{
       {signals_.get(), POLLIN, 0},

@@ -2,6 +2,7 @@
 // may finish what it does, and if it is killed before, another one is started to save it. A hot
 // swap is an end, too: the supervisor becomes another program (hand_over.hh). So is a renewal,
 // after which the daemon goes on.
+#include <poll.h>
 #include <signal.h>
 #include <spdlog/spdlog.h>
 #include <sys/signalfd.h>
@@ -23,6 +24,20 @@ namespace {
 constexpr int kDeathsInStop = 3;
 /// For a service manager that is busy, at a hot swap.
 constexpr std::chrono::seconds kManagerPatience{2};
+/// No client is accepted meanwhile.
+constexpr int kVersionPatienceMs = 5000;
+
+/// True if `file --version` succeeds in time.
+bool tells_its_version(const std::string& file) {
+  const auto binary = Binary::open(file);
+  const auto pair = Channel::make_pair();
+  if (!binary || !pair) return false;
+  auto child = Child::start(*binary, {file, "--version"}, pair->second.get());
+  if (!child) return false;
+  pollfd ended{child->fd(), POLLIN, 0};
+  if (::poll(&ended, 1, kVersionPatienceMs) != 1) child->signal(SIGKILL);
+  return child->reap() == 0;
+}
 
 }  // namespace
 
@@ -130,14 +145,16 @@ void Supervisor::hand_over() {
 
 // --- renewal -----------------------------------------------------------------
 
-/// A service manager starts the new program itself when this one ends, and what it told this one is
-/// not in the environment any more.
 void Supervisor::renew() {
   const process::Descriptor channel = std::exchange(renewal_, {});
   const std::string file = installed_since();
-  if (file.empty() || stopping_ || manager_.active()) return;
+  if (file.empty() || stopping_) return;
+  // A service manager ends the daemon with this process, and would start that file again and again.
+  if (manager_.active() && !tells_its_version(file)) {
+    return spdlog::error("supervisor: {} does not run here; going on as before", file);
+  }
   spdlog::info("supervisor: becoming {} of a later version", file);
-  const auto error = become_installed(file, channel.get());
+  const auto error = become_installed(file, channel.get(), manager_.variables());
   spdlog::error("supervisor: {}; going on as before", error.text);
 }
 

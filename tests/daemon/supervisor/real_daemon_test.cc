@@ -11,10 +11,13 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <memory>
+#include <ranges>
 #include <string>
 #include <vector>
 
+#include "daemon/supervisor/message.hh"
 #include "tests/crash/kept/crash_points.hh"
 #include "tests/crash/kept/standstill.hh"
 #include "tests/daemon/supervisor/supervised.hh"
@@ -139,6 +142,74 @@ TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamed
       EXPECT_EQ(newcomer->reply().req_id, 9U);
     }
   }
+}
+
+/// A package replaces the supervisor's program, and a live update follows.
+class RenewalUnderSystemd : public RealDaemonUnderSystemd {
+ protected:
+  RenewalUnderSystemd() {
+    std::filesystem::copy_file(built_, installed_);
+    Launch first = launch();
+    first.program = installed_;
+    first.env["WATCHDOG_USEC"] = "600000000";
+    supervised_ = std::make_unique<Supervised>(first);
+  }
+  void update_to(const std::string& script, WireClient& asks) {
+    std::filesystem::remove(installed_);
+    std::ofstream(installed_) << "#!/bin/bash\n" << script;
+    std::filesystem::permissions(installed_, std::filesystem::perms::owner_all);
+    ASSERT_EQ(asks.call(0, zstrings({"live-update", "-f", program_})).error(), "");
+    ASSERT_EQ(asks.call(0, zstrings({"live-update", "-s"})).error(), "");
+  }
+  /// The same as eventually(), while systemd reads.
+  bool comes(const std::function<bool()>& condition) {
+    return eventually([&] {
+      (void)systemd_.read();
+      return condition();
+    });
+  }
+  bool says(const std::string& text) {
+    return comes([&] { return supervised_->output().find(text) != std::string::npos; });
+  }
+
+  const std::string built_ = program_ + "-supervise";
+  const std::string installed_ = dir_.path() + "/vxenstored-supervise";
+};
+
+TEST_F(RenewalUnderSystemd, H7_TheStoreHasWhoStaysAndWhoComesButNotWhoLeftMeanwhile) {
+  const auto stays = client();
+  auto leaves = client();
+  const std::string go = dir_.path() + "/go";
+  update_to("[ $1 != --version ] || exit 0\necho between\nuntil [ -e " + go +
+                " ]; do sleep 0.01; done\nexec " + built_ + " \"$@\"\n",
+            *stays);
+  ASSERT_TRUE(says("between"));
+  (void)systemd_.read();
+  systemd_.states.clear();
+  systemd_.removed.clear();
+  leaves.reset();
+  ASSERT_EQ(write(*stays, "/a", "1"), "");
+  std::ofstream(go).flush();
+  const auto is_client = [](const std::string& name) {
+    return supervisor::client_number(name).has_value();
+  };
+  EXPECT_TRUE(comes([&] { return std::ranges::any_of(systemd_.removed, is_client); }));
+  const auto newcomer = client();
+  EXPECT_TRUE(comes(
+      [&] { return std::ranges::count_if(std::views::keys(systemd_.store), is_client) == 2; }));
+  EXPECT_EQ(std::ranges::count_if(systemd_.removed, is_client), 1);
+  EXPECT_THAT(systemd_.states, Contains("WATCHDOG=1"));
+  EXPECT_EQ(systemd_.collisions + systemd_.unknown, 0U);
+
+  supervised_->start_again(launch());
+  EXPECT_EQ(read(*stays, "/a"), "1");
+  EXPECT_EQ(read(*newcomer, "/a"), "1");
+}
+
+TEST_F(RenewalUnderSystemd, H7_AProgramThatDoesNotRunIsNotTaken) {
+  update_to("exit 127\n", *client());
+  EXPECT_TRUE(says("does not run here; going on as before"));
+  EXPECT_EQ(write(*client(), "/a", "1"), "");
 }
 
 class GuestsUnderSystemd : public RealDaemonUnderSystemd {

@@ -102,7 +102,7 @@ Supervised::Supervised(Launch launch) {
 }
 
 void Supervised::start(const Launch& launch) {
-  std::vector<std::string> words{supervisor_program()};
+  std::vector<std::string> words{launch.program.empty() ? supervisor_program() : launch.program};
   words.insert(words.end(), launch.options.begin(), launch.options.end());
   words.emplace_back("--");
   if (launch.command.empty()) {

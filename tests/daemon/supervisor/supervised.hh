@@ -28,6 +28,7 @@ struct Launch {
   std::vector<std::string> command{};          ///< empty: the fake daemon
   std::map<std::string, int> passed{};         ///< LISTEN_FDS, by name; not owned
   std::optional<unsigned long> descriptors{};  ///< RLIMIT_NOFILE, hard and soft
+  std::string program{};                       ///< of the supervisor; empty: the one that was built
 };
 
 /// A supervisor and everything below it, killed in the destructor.
