@@ -10,10 +10,18 @@
 namespace vxs::store {
 namespace {
 
-int hex_value(char c) noexcept {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  return -1;
+/// -1: no digit. By a table, because the processor cannot predict whether a digit or a letter
+/// comes.
+int hex_value(char digit) noexcept {
+  static constexpr auto kValues = [] {
+    std::array<std::int16_t, 256> values{};
+    values.fill(-1);
+    std::int16_t next = 0;
+    for (const char each : std::string_view("0123456789abcdef"))
+      values[static_cast<unsigned char>(each)] = next++;
+    return values;
+  }();
+  return kValues[static_cast<unsigned char>(digit)];
 }
 
 std::string_view type_name(ObjectType type) noexcept {

@@ -36,7 +36,8 @@ class Walk {
                     .up_to_seq = filter_.up_to_seq,
                     .since_us = filter_.since_us,
                     .until_us = filter_.until_us,
-                    .with_summaries = true};
+                    .with_summaries = true,
+                    .skim = filter_.skim};
     query.wants = filter_.wants;
     if (!everything()) {
       query.wants.emplace_back([this](const auto& key) { return may_touch(key, filter_.path); });

@@ -12,6 +12,7 @@
 #include "protocol/ids.hh"
 #include "store/history/commit_keys.hh"
 #include "store/history_reader/commit.hh"
+#include "store/history_reader/line.hh"
 #include "store/history_reader/repository.hh"
 
 namespace vxs::store::reader {
@@ -24,6 +25,7 @@ struct LogFilter {
   std::optional<std::int64_t> until_us{};  ///< made at this time or before
   std::optional<Seq> up_to_seq{};          ///< Seq not above this
   std::vector<KeyTest> wants{};            ///< with a key for each of these (line.hh)
+  Skim skim{};                             ///< what it takes is not visited (line.hh)
 };
 
 struct LogEntry {

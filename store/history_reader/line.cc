@@ -129,8 +129,12 @@ ReadResult<Place> find_place(const Repository& repository, const ObjectId& id) {
   if (!commit) return tl::make_unexpected(commit.error());
   const auto look = [&](const IndexPart& part, std::size_t, const IdOf& id_of) {
     if (part.oldest_seq() > commit->seq) return true;
-    for (std::size_t i = 0; i < part.size(); ++i) {
-      if (id_of(i) != commit->id) continue;
+    // Most commits have one record, so the search goes outwards from where it would be then.
+    const Seq later = part.newest_seq() - std::min(part.newest_seq(), commit->seq);
+    const std::size_t guess = std::min<Seq>(later, part.size() - 1);
+    for (std::size_t step = 0; step < 2 * part.size(); ++step) {
+      const std::size_t i = step % 2 == 0 ? guess + step / 2 : guess - 1 - step / 2;  // may wrap
+      if (i >= part.size() || id_of(i) != commit->id) continue;
       place = {repository.parts().at(id_of(0)), id_of(0), i};
       return false;
     }
@@ -155,7 +159,7 @@ class Choice {
   Choice(const IndexPart& part, std::size_t first, const LineQuery& query)
       : part_(part), query_(query), first_(first) {
     const bool is_cut = query.up_to_seq && part.newest_seq() > *query.up_to_seq;
-    if (is_cut || query.until_us) {
+    if (is_cut || query.until_us || query.skim) {
       moments_ = part.moments();
       const auto is_summary = [](const CommitKey& key) {
         return key.kind == CommitKey::Kind::kLate;
@@ -164,19 +168,20 @@ class Choice {
       for (const auto& place : late.places) summaries_.insert(place.commit);
       while (summaries_.empty() && is_behind(first_)) ++first_;
     }
-    if (query.wants.empty()) return;
+    if (query.wants.empty() && !query.skim) return;
     found_ = part.find([&](const CommitKey& key) {
+      if (query.skim && key.kind != CommitKey::Kind::kValue) return true;
       return std::ranges::any_of(query.wants,
                                  [&](const KeyTest& is_wanted) { return is_wanted(key); });
     });
   }
 
-  /// Calls read(commit) until it returns false. Returns what it returned last.
+  /// Calls read(id) until it returns false. Returns what it returned last.
   template <typename Read>
-  bool each(Read&& read) const {
+  bool each(const IdOf& id_of, Read&& read) {
     if (!found_) {
       for (std::size_t i = first_; i < part_.size(); ++i) {
-        if (!is_behind(i) && !read(i)) return false;
+        if (!is_behind(i) && !read(id_of(i))) return false;
       }
       return true;
     }
@@ -189,12 +194,26 @@ class Choice {
       const bool is_wanted = std::ranges::all_of(query_.wants, [&](const KeyTest& wants) {
         return std::any_of(begin, at, [&](const auto& place) { return wants(found_->key(place)); });
       });
-      if (is_wanted && !read(commit)) return false;
+      if (!is_wanted || is_skimmed(commit, id_of, {begin, at})) continue;
+      if (!read(id_of(commit))) return false;
     }
     return true;
   }
 
  private:
+  bool is_skimmed(std::size_t commit, const IdOf& id_of,
+                  std::span<const IndexPart::Found::Place> places) {
+    if (!query_.skim || commit + 1 >= moments_.size()) return false;
+    const auto [seq, time_us] = moments_[commit];
+    const bool is_in_range = seq > query_.after_seq && seq <= query_.up_to_seq.value_or(seq) &&
+                             time_us >= query_.since_us.value_or(time_us) &&
+                             time_us <= query_.until_us.value_or(time_us);
+    if (!is_in_range || seq != moments_[commit + 1].seq + 1) return false;
+    keys_.clear();
+    for (const auto& place : places) keys_.push_back(found_->key(place));
+    return query_.skim({id_of(commit), time_us, keys_});
+  }
+
   /// Whether all of its records came later than what is asked for: they came after the commit
   /// before it. Of the oldest one that is not known here.
   [[nodiscard]] bool is_behind(std::size_t commit) const {
@@ -213,6 +232,7 @@ class Choice {
   std::optional<IndexPart::Found> found_;   // nothing: all of them
   std::vector<IndexPart::Moment> moments_;  // empty: nothing is behind
   std::unordered_set<std::size_t> summaries_;
+  std::vector<CommitKey> keys_;  // of is_skimmed()
 };
 
 }  // namespace
@@ -289,7 +309,7 @@ ReadResult<void> walk_line(
     }
     if (look_at_oldest && !std::exchange(look_at_oldest, {})()) return false;
     if (is_before(part.newest_seq(), part.committer_time())) return false;
-    return Choice(part, first, query).each([&](std::size_t i) { return look_at(id_of(i)); });
+    return Choice(part, first, query).each(id_of, look_at);
   };
   const auto done = walk_parts(repository, newest, look);
   if (done && look_at_oldest) (void)look_at_oldest();

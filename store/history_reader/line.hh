@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,15 @@
 #include "store/history_reader/repository.hh"
 
 namespace vxs::store::reader {
+
+/// What the index knows of a commit that has one record.
+struct IndexedRecord {
+  ObjectId id;
+  std::int64_t time_us = 0;
+  std::span<const CommitKey> keys;  ///< ordered by kind, without those of values
+};
+/// True if that is all that the caller needs to know, so that the commit is not read.
+using Skim = std::function<bool(const IndexedRecord&)>;
 
 /// Which commits to visit. Some that do not fit are visited, too.
 struct LineQuery {
@@ -28,6 +38,8 @@ struct LineQuery {
   std::optional<std::int64_t> until_us{};  ///< made at this time or before
   /// Also the summaries behind `up_to_seq` and `until_us`, which tell of records before.
   bool with_summaries = false;
+  /// Is asked first, in the order of the walk, about most commits of one record in the range.
+  Skim skim{};
 };
 
 /// Calls `visit` for each commit, with its bytes, until it returns false. Errors: kUnreadable.

@@ -113,19 +113,17 @@ class Differ {
     return change;
   }
 
-  /// Adds the children of `node` that do not lie in a container both sides share.
+  /// Adds the children that may differ on the other side.
   static ReadResult<void> add_side(const Repository& repository,
                                    const std::vector<ChildContainer>& containers,
                                    const std::vector<ChildContainer>& others, bool is_from,
                                    Sides& sides) {
     for (const ChildContainer& container : containers) {
-      const bool shared =
-          std::any_of(others.begin(), others.end(), [&](const ChildContainer& other) {
-            return other.bucket == container.bucket && other.tree == container.tree;
-          });
-      if (shared) continue;
+      const auto other = std::ranges::find(others, container.bucket, &ChildContainer::bucket);
+      const ObjectId besides = other == others.end() ? ObjectId{} : other->tree;
+      if (besides == container.tree) continue;
       std::vector<HistoryChild> children;
-      const auto done = append_children(repository, container.tree, children);
+      const auto done = append_children(repository, container.tree, children, besides);
       if (!done) return done;
       for (HistoryChild& child : children) {
         auto& side = sides[std::move(child.name)];

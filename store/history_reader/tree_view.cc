@@ -32,6 +32,15 @@ ReadResult<std::string> hashed_directory_name(const Repository& repository, cons
   return std::string(line->full_name);
 }
 
+/// Moves `at` on in its tree to where `wanted` belongs. True if it is there, with the same content.
+bool advance_to(std::string_view tree, std::optional<TreeEntry>& at, const TreeEntry& wanted) {
+  const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
+  while (at && comes_before(at->name, is_tree(*at), wanted.name, is_tree(wanted))) {
+    at = entry_at(tree, at->at + at->size);
+  }
+  return at && at->id == wanted.id && at->mode == wanted.mode && at->name == wanted.name;
+}
+
 }  // namespace
 
 ReadResult<std::string> read_value(const Repository& repository, const ObjectId& blob,
@@ -62,17 +71,23 @@ ReadResult<std::vector<ChildContainer>> child_containers(const Repository& repos
 }
 
 ReadResult<void> append_children(const Repository& repository, const ObjectId& container,
-                                 std::vector<HistoryChild>& out) {
+                                 std::vector<HistoryChild>& out, const ObjectId& besides) {
   const auto tree = repository.tree(container);
   if (!tree) return tl::make_unexpected(tree.error());
   const auto file = meta_file(repository, *tree);
   if (!file) return tl::make_unexpected(file.error());
+  const auto other = repository.tree(besides);
+  if (!other) return tl::make_unexpected(other.error());
+  const auto others_file = meta_file(repository, *other);  // it has the permissions of leaves
+  const bool has_same_meta = others_file && *others_file == *file;
+  auto others_entry = entry_at(*other, 0);
   for (std::size_t at = 0; at < tree->size();) {
     const auto entry = entry_at(*tree, at);
     if (!entry) break;
     at += entry->size;
     const bool is_tree = entry->mode == EntryMode::kDirectory;
     if (entry->name.starts_with('.') || (is_tree && is_bucket_name(entry->name))) continue;
+    if ((is_tree || has_same_meta) && advance_to(*other, others_entry, *entry)) continue;
     HistoryChild child;
     child.name = entry->name;
     child.node.id = entry->id;

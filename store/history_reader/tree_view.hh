@@ -64,9 +64,11 @@ struct ChildContainer {
 /// The containers of a directory: itself first, then its buckets in order.
 [[nodiscard]] ReadResult<std::vector<ChildContainer>> child_containers(const Repository& repository,
                                                                        const ObjectId& directory);
-/// Appends the children in one container.
+/// Appends the children in one container. Some of those that are the same in the container
+/// `besides` are left out, and the same ones where the two change places.
 [[nodiscard]] ReadResult<void> append_children(const Repository& repository,
                                                const ObjectId& container,
-                                               std::vector<HistoryChild>& out);
+                                               std::vector<HistoryChild>& out,
+                                               const ObjectId& besides = {});
 
 }  // namespace vxs::store::reader

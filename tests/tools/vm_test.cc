@@ -100,6 +100,29 @@ TEST_F(VxsVmTest, AVmThatIsGoneHasNothingOfTheNextOneWithItsDomid) {
   EXPECT_THAT(vxs({"quota", "web1"}).err, HasSubstr("web1 is gone"));
 }
 
+TEST_F(VxsVmTest, TopCountsEachLifeOfADomidByItselfAndWithinTheRange) {
+  Seq before = 0;
+  for (const Incarnation life : {5U, 7U}) {
+    start(3, "life" + std::to_string(life));
+    scenario.state(
+        store::DomainIntroduced{.domid = 3, .incarnation = life, .connection = life, .handle = {}});
+    before = scenario.last_seq();
+    for (Incarnation i = 0; i < 10 * life; ++i) {
+      scenario.write("/local/domain/3/x", std::to_string(i), 3).commit.origin.incarnation = life;
+    }
+    scenario.remove("/local/domain/3");
+    scenario.state(store::DomainGone{3});
+  }
+  flush();
+  const std::string all = vxs({"--json", "top"}).out;
+  EXPECT_THAT(all, HasSubstr(R"("who":"life5/3","changes":50,)"));
+  EXPECT_THAT(all, HasSubstr(R"("who":"life7/3","changes":70,)"));
+  EXPECT_THAT(
+      vxs({"top", "--since", std::to_string(before + 10), "--until", std::to_string(before + 40)})
+          .out,
+      testing::StartsWith("30 changes"));
+}
+
 TEST_F(VxsVmTest, NamesThatBeginAlikeAreOfDifferentVms) {
   const std::string same(40, 'v');  // commits show less of it
   start(3, same + "-one");          // 12

@@ -6,6 +6,7 @@
 #include <ranges>
 #include <set>
 #include <string_view>
+#include <unordered_map>
 #include <utility>
 
 #include "store/history/commit_message.hh"
@@ -57,8 +58,9 @@ class Finder {
 
   ReadResult<void> run() {
     if (const auto done = find_present(); !done) return done;
-    // What is asked for may become known with the oldest commit only.
-    const bool is_known = !query_.left && query_.vm.empty();
+    if (const auto done = find_candidates(); !done) return done;
+    // Whether a VM may have left nodes is known with the oldest commit only.
+    const bool is_known = !query_.left;
     bool going = true;
     const auto look = [&](const store::IndexPart& part, std::size_t first,
                           const reader::IdOf& id_of) {
@@ -103,6 +105,31 @@ class Finder {
     return {};
   }
 
+  /// Notes which domids got a name, and which of them the wanted one, so that the walk skips the
+  /// keys of all other VMs.
+  ReadResult<void> find_candidates() {
+    if (query_.vm.empty()) return {};
+    const auto is_of_name = [this](const store::CommitKey& key) {
+      return key.kind == Kind::kNamed ? key.text == name_
+                                      : key.is_node() && key.text.ends_with("/name");
+    };
+    const auto look = [&](const store::IndexPart& part, std::size_t, const reader::IdOf&) {
+      const auto found = part.find(is_of_name);
+      std::set<std::uint32_t> naming;  // commits
+      for (const auto& place : found.places) {
+        if (found.key(place).kind == Kind::kNamed) naming.insert(place.commit);
+      }
+      for (const auto& place : found.places) {
+        const store::XenPath node = store::parse_xen_path(found.key(place).text);
+        const bool is_name = node.side == store::XenPath::Side::kNone && node.rest == "name";
+        if (is_name && node.keeper == node.domid)
+          is_called_[*node.domid] |= naming.contains(place.commit);
+      }
+      return true;
+    };
+    return reader::walk_parts(repository_, newest_.id, look);
+  }
+
   /// Those that were found since the last call. Returns false if nobody wants more.
   bool show() {
     return std::ranges::all_of(std::exchange(lives_, {}), [this](const LifePlace& life) {
@@ -112,9 +139,11 @@ class Finder {
 
   bool look_at(const store::IndexPart& part, std::size_t first, const reader::IdOf& id_of) {
     if (part.newest_seq() <= query_.range.after_seq) return false;
-    const auto found = part.find([](const store::CommitKey& key) {
-      return key.kind == Kind::kNamed || life_of(key).has_value();
+    const auto found = part.find([this](const store::CommitKey& key) {
+      const auto domid = life_of(key);
+      return domid && may_be_meant(*domid);
     });
+    if (found.places.empty()) return part.earliest_us() >= query_.range.since_us.value_or(0);
     const auto moments = part.moments();
     const auto& places = found.places;
     for (auto at = places.begin(); at != places.end();) {
@@ -134,9 +163,6 @@ class Finder {
   /// Of one commit. `before`: the Seq of the one before it.
   void look_at(const std::vector<store::CommitKey>& keys, Seq seq, Seq before,
                const store::ObjectId& id) {
-    const bool has_name = std::ranges::any_of(keys, [this](const store::CommitKey& key) {
-      return key.kind == Kind::kNamed && key.text == name_;
-    });
     // What was removed comes last: where a commit removed a home and made it again, that was first.
     for (const store::CommitKey& key : keys | std::views::reverse) {
       const auto domid = life_of(key);
@@ -148,7 +174,6 @@ class Finder {
       }
       const store::XenPath node = store::parse_xen_path(key.text);
       if (node.side != store::XenPath::Side::kNone || node.keeper != *domid) continue;
-      if (node.rest == "name") is_called_[*domid] |= has_name;
       if (!node.rest.empty()) continue;
       // The key says that the home came or went as a whole: it came if it is there later.
       if (key.kind == Kind::kMade || (key.kind == Kind::kAll && there_.contains(*domid))) {
@@ -176,6 +201,10 @@ class Finder {
   [[nodiscard]] bool may_fit(DomId domid) const {
     // What it left is there, or the next one that had its domid found it.
     if (query_.left && !left_.contains(domid) && count_.at(domid) < 2) return false;
+    return may_be_meant(domid);
+  }
+
+  [[nodiscard]] bool may_be_meant(DomId domid) const {
     if (query_.vm.empty() || domid_ == domid) return true;
     const auto called = is_called_.find(domid);
     return called == is_called_.end() || called->second;
@@ -188,11 +217,11 @@ class Finder {
   std::optional<DomId> domid_;
   std::string name_;  ///< as commits show it
   std::vector<LifePlace> lives_;
-  std::map<DomId, int> count_;       ///< of lives_
-  std::set<DomId> there_;            ///< with a home after the commit that is looked at
-  std::set<DomId> left_;             ///< without a home, with other nodes, now
-  std::map<DomId, Seq> seen_;        ///< lives whose beginning was not seen yet
-  std::map<DomId, bool> is_called_;  ///< whether a commit gave it the name that is wanted
+  std::map<DomId, int> count_;                 ///< of lives_
+  std::set<DomId> there_;                      ///< with a home after the commit that is looked at
+  std::set<DomId> left_;                       ///< without a home, with other nodes, now
+  std::map<DomId, Seq> seen_;                  ///< lives whose beginning was not seen yet
+  std::unordered_map<DomId, bool> is_called_;  ///< whether a commit gave it the name that is wanted
   std::map<DomId, store::ObjectId> last_;
 };
 

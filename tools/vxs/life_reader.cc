@@ -44,15 +44,17 @@ constexpr std::size_t kMostCommits = 20'000;
 
 /// Whether a node in the VM's home says something of its start. A guest writes others day and
 /// night.
-bool matters(std::string_view path, DomId domid) {
-  if (!concerns(path, domid)) return false;
-  const store::XenPath parsed = store::parse_xen_path(path);
+bool matters(const store::XenPath& parsed, DomId domid) {
   if (parsed.side != store::XenPath::Side::kNone || parsed.keeper != domid) return true;
   constexpr std::array<std::string_view, 6> kOfStart{"name",    "device",           "error",
                                                      "console", "control/shutdown", "hvmloader"};
   return parsed.rest.empty() || std::ranges::any_of(kOfStart, [&](std::string_view each) {
            return parsed.rest.starts_with(each);
          });
+}
+
+bool matters(std::string_view path, DomId domid) {
+  return concerns(path, domid) && matters(store::parse_xen_path(path), domid);
 }
 
 /// Whether commits with this key may say how long a step of a device takes.
@@ -412,8 +414,8 @@ class Reader {
 std::optional<DomId> life_of(const store::CommitKey& key) {
   if (key.kind == store::CommitKey::Kind::kLife) return reader::whole_number<DomId>(key.text);
   if (!key.is_node()) return std::nullopt;
-  const auto domid = store::parse_xen_path(key.text).domid;
-  return domid && *domid != 0 && matters(key.text, *domid) ? domid : std::nullopt;
+  const store::XenPath node = store::parse_xen_path(key.text);
+  return node.domid.value_or(0) != 0 && matters(node, *node.domid) ? node.domid : std::nullopt;
 }
 
 bool concerns(std::string_view path, DomId domid) {

@@ -1,8 +1,6 @@
 // vxs log
 #include <algorithm>
-#include <chrono>
 #include <functional>
-#include <thread>
 #include <vector>
 
 #include "protocol/path_glob.hh"
@@ -20,11 +18,6 @@
 namespace vxs::tools {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
-constexpr std::chrono::milliseconds kPollInterval{200};
-/// A daemon that did not answer: without being asked it publishes every ten seconds.
-constexpr std::chrono::seconds kAskAgainAfter{60};
 /// What --follow shows of the past when nothing else is asked for, as tail does.
 constexpr std::uint64_t kFollowBacklog = 10;
 
@@ -60,13 +53,8 @@ class Log {
     std::uint64_t limit = bounded ? options_.limit : kFollowBacklog;
     reader::LogFilter filter = filter_;
     store::ObjectId seen;
-    const auto location = locate(context_.common);
-    if (!location) return report(context_, location.error());
-    Clock::time_point ask_at;
+    HistoryWatch watch(repository_.path());
     while (going()) {
-      if (Clock::now() >= ask_at && !bring_up_to_date(location->history_dir)) {
-        ask_at = Clock::now() + kAskAgainAfter;
-      }
       const auto head = repository_.main_head();
       if (!head && head.error().kind != reader::ReadError::Kind::kNotFound) {
         return report(context_, head.error());
@@ -76,7 +64,7 @@ class Log {
         seen = *head;
         limit = 0;
       }
-      if (going()) std::this_thread::sleep_for(kPollInterval);
+      if (going()) watch.wait();
     }
     return kExitOk;
   }

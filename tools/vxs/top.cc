@@ -5,6 +5,8 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <tuple>
+#include <unordered_map>
 #include <vector>
 
 #include "store/history_reader/change_log.hh"
@@ -80,7 +82,7 @@ struct Tally {
     return *std::ranges::max_element(parts, {}, [](const auto& part) { return part.second; });
   }
 };
-using Tallies = std::map<std::string, Tally, std::less<>>;
+using Tallies = std::unordered_map<std::string, Tally>;
 
 class Top {
  public:
@@ -98,10 +100,15 @@ class Top {
     if (const auto set = set_range(repository_, options_.since, options_.until, filter); !set) {
       return set;
     }
-    std::uint64_t commits = 0;
+    std::uint64_t left = options_.since.empty() ? kNewest : ~std::uint64_t{0};
+    filter.skim = [&](const reader::IndexedRecord& record) {
+      const bool is_added = left > 1 && add_guests_write(record);
+      if (is_added) --left;
+      return is_added;
+    };
     return reader::walk_log(repository_, *head, filter, [&](const auto& entry) {
       add(entry.commit);
-      return !options_.since.empty() || ++commits < kNewest;
+      return --left > 0;
     });
   }
 
@@ -112,8 +119,9 @@ class Top {
     for (const auto& tally : tallies_) {
       if (!tally.second.parts.empty()) rows.push_back(&tally);
     }
-    std::ranges::stable_sort(
-        rows, [](const auto* a, const auto* b) { return a->second.changes > b->second.changes; });
+    std::ranges::sort(rows, [](const auto* a, const auto* b) {
+      return std::tie(b->second.changes, a->first) < std::tie(a->second.changes, b->first);
+    });
     if (options_.limit != 0 && rows.size() > options_.limit) rows.resize(options_.limit);
     if (!context_.json()) print_head();
     for (const auto* const row : rows) {
@@ -125,24 +133,45 @@ class Top {
   }
 
  private:
+  /// Most commits are one write of a guest. The index tells all of it but which life of its domid
+  /// the guest is. False: the commit is to be read.
+  bool add_guests_write(const reader::IndexedRecord& record) {
+    using Kind = store::CommitKey::Kind;
+    const auto& keys = record.keys;
+    if (keys.size() != 2 || keys[0].kind != Kind::kDomain || keys[1].kind != Kind::kWritten)
+      return false;
+    const auto guest = guests_.find(reader::whole_number<DomId>(keys[0].text).value_or(0));
+    if (guest == guests_.end()) return false;
+    add(record.id, record.time_us, guest->second, keys[1].text, 1);
+    return true;
+  }
+
   void add(const reader::HistoryCommit& commit) {
     const reader::CommitRequests said = reader::requests_of(commit);
+    const DomId domid = reader::domain_of(commit).value_or(0);
+    if (said.summary == "gap" || said.summary == "snapshot") guests_.clear();
+    if (!commit.trailer("Life").empty()) guests_.erase(domid);
     if (said.requests.empty()) return;
-    if (last_us_ == 0) last_us_ = commit.time_us;
-    first_us_ = commit.time_us;
     const std::string writer = writer_of(commit);
+    // A summary may tell of an earlier life.
+    if (domid != 0 && !commit.fold) guests_[domid] = writer;
     const std::uint64_t more = said.complete ? 0 : unlisted(commit);
     if (!by_path_ && more != 0) tallies_[writer].add(commit.time_us, more);
     changes_ += more;
     for (const reader::CommitRequest& request : said.requests) {
-      if (request.implicit) continue;
-      Tally& tally = tallies_[by_path_ ? request.path : writer];
-      if (tally.newest.is_null()) tally.newest = commit.id;
-      const std::uint64_t count = times(request);
-      tally.add(commit.time_us, count);
-      tally.parts[by_path_ ? writer : request.path] += count;
-      changes_ += count;
+      if (!request.implicit) add(commit.id, commit.time_us, writer, request.path, times(request));
     }
+  }
+
+  void add(const store::ObjectId& commit, std::int64_t time_us, std::string_view writer,
+           std::string_view path, std::uint64_t count) {
+    if (last_us_ == 0) last_us_ = time_us;
+    first_us_ = time_us;
+    Tally& tally = tallies_[key_.assign(by_path_ ? path : writer)];
+    if (tally.newest.is_null()) tally.newest = commit;
+    tally.add(time_us, count);
+    tally.parts[key_.assign(by_path_ ? writer : path)] += count;
+    changes_ += count;
   }
 
   void print_head() {
@@ -188,6 +217,8 @@ class Top {
   reader::VmLabels labels_;
   bool by_path_;
   Tallies tallies_;
+  std::unordered_map<DomId, std::string> guests_;  ///< writer_of() each, where the walk is
+  std::string key_;                                ///< so that a look-up allocates nothing
   std::uint64_t changes_ = 0;
   std::int64_t first_us_ = 0, last_us_ = 0;
 };

@@ -1,13 +1,18 @@
 #include "tools/vxs/up_to_date.hh"
 
 #include <fmt/format.h>
+#include <poll.h>
+#include <sys/inotify.h>
+#include <unistd.h>
 
+#include <array>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <optional>
 #include <string_view>
 #include <thread>
+#include <utility>
 
 #include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/state_place.hh"
@@ -19,19 +24,29 @@ using Clock = std::chrono::steady_clock;
 
 constexpr std::chrono::seconds kPatience{2};
 constexpr std::chrono::milliseconds kBetweenQuestions{10};
+/// Each question to a daemon that hangs leaves a thread behind.
+constexpr std::chrono::seconds kAskAgainAfter{60};
+constexpr int kWatchedWaitMs = 10'000;
+constexpr int kUnwatchedWaitMs = 200;
 
 bool is_same(std::string_view path, const std::string& repository) {
   std::error_code unseen;
   return std::filesystem::equivalent(path, repository, unseen);
 }
 
-}  // namespace
-
-tl::expected<void, std::string> bring_up_to_date(const std::string& repository) {
+/// Of the daemon that writes to `repository`. Empty: there is none, or this is a copy.
+std::string writers_socket(const std::string& repository) {
   std::ifstream file(repository + "/vxenstored/socket");
   std::string socket, written;
   const bool has_writer = std::getline(file, socket) && std::getline(file, written);
-  if (!has_writer || !is_same(written, repository)) return {};  // or this is a copy
+  return has_writer && is_same(written, repository) ? socket : std::string();
+}
+
+}  // namespace
+
+tl::expected<void, std::string> bring_up_to_date(const std::string& repository) {
+  const std::string socket = writers_socket(repository);
+  if (socket.empty()) return {};
   const auto until = Clock::now() + kPatience;
   for (std::optional<Seq> wanted;;) {
     const auto status = ask_daemon(socket, kPatience);  // the question makes it publish
@@ -49,6 +64,33 @@ tl::expected<void, std::string> bring_up_to_date(const std::string& repository) 
       return tl::make_unexpected(fmt::format("history is at Seq {} of {} yet", there, *wanted));
     }
     std::this_thread::sleep_for(kBetweenQuestions);
+  }
+}
+
+HistoryWatch::HistoryWatch(std::string repository)
+    : repository_(std::move(repository)), events_(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC)) {
+  (void)watch_folders();
+}
+
+bool HistoryWatch::watch_folders() {
+  const auto watch = [this](const char* folder) {
+    return ::inotify_add_watch(events_.get(), (repository_ + folder).c_str(),
+                               IN_MOVED_TO | IN_DELETE) >= 0;
+  };
+  // Records that need no commit change only a note there. A clone has no such folder.
+  (void)watch("/vxenstored");
+  return watch("/refs/heads");
+}
+
+void HistoryWatch::wait() {
+  const bool is_watched = watch_folders();  // again, because a folder may be a new one
+  // One question is enough: the daemon remembers it until it has something to publish.
+  const std::string socket = Clock::now() < ask_at_ ? "" : writers_socket(repository_);
+  if (!socket.empty() && !ask_daemon(socket, kPatience)) ask_at_ = Clock::now() + kAskAgainAfter;
+  pollfd changed{events_.get(), POLLIN, 0};
+  (void)::poll(&changed, 1, is_watched ? kWatchedWaitMs : kUnwatchedWaitMs);
+  std::array<char, 4096> events;
+  while (::read(events_.get(), events.data(), events.size()) > 0) {
   }
 }
 

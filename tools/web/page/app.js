@@ -1,6 +1,6 @@
 // The frame around the views: where they are, search, and whether what is shown is current.
 import { Change } from './changes.js';
-import { follow, hostName, takeToken, useAnswer } from './client.js';
+import { follow, hostName, takeToken, useAnswer, useIsDrawn } from './client.js';
 import { Conflicts } from './conflicts.js';
 import { Hosts } from './hosts.js';
 import { help, useKeys } from './keys.js';
@@ -28,7 +28,7 @@ const states = {
 };
 
 function Top({ route, state, conflicts }) {
-  const hosts = useAnswer('fleet', {}, true);
+  const hosts = useAnswer(useIsDrawn() ? 'fleet' : null, {}, true);
   const [text, title] = states[state];
   const submit = (event) => {
     event.preventDefault();
@@ -68,11 +68,12 @@ function App() {
     setHelp(wanted && !was);
     return was;
   });
-  useEffect(() => follow(setState), []);
+  const isDrawn = useIsDrawn();
+  useEffect(() => (isDrawn ? follow(setState) : undefined), [isDrawn]);
   useEffect(() => {
     document.title = `${views[route.view]?.[0] ?? 'Search'} – ${hostName()}`;
   }, [route.view]);
-  const conflicts = useAnswer('conflicts');
+  const conflicts = useAnswer(isDrawn || route.view === 'conflicts' ? 'conflicts' : null);
   if (state === 'refused') return html`<${Refused} />`;
   const [, View] = views[route.view] ?? views.lives;
   const { change, ...fields } = route.fields;

@@ -130,6 +130,17 @@ export function follow(show) {
   begin();
 }
 
+/// False until the view has its first answer on the screen, or for half a second. The first picture is there
+/// sooner if nothing else is asked meanwhile.
+let noteAnswer;
+const firstAnswer = new Promise((resolve) => (noteAnswer = resolve));
+setTimeout(noteAnswer, 500);
+export function useIsDrawn() {
+  const [isDrawn, setDrawn] = useState(false);
+  useEffect(() => void firstAnswer.then(() => setDrawn(true)), []);
+  return isDrawn;
+}
+
 const nothing = { rows: [], isComplete: false, error: null, note: null };
 
 /// The answer to a question as a component shows it: {rows, isComplete, error, note}. It stays while the same
@@ -166,6 +177,7 @@ export function useAnswer(command, fields = {}, isFixed = false) {
       }
       isFirst = false;
       if (!stop.signal.aborted) setAnswer({ subject, rows, note, error, isComplete: true });
+      noteAnswer();
     }
     run();
     if (!isFixed) current.add(run);
