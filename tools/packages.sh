@@ -19,7 +19,7 @@ build_packages=(
 # shells.
 check_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
-  "lld-$clang" "llvm-$clang" "xen-utils-$xen" mandoc tshark fish zsh)
+  "lld-$clang" "llvm-$clang" "xen-utils-$xen" mold mandoc tshark fish zsh)
 
 # Besides, for replication/ and its tests with real etcd servers. Without them it is not built.
 replication_packages=(libgrpc++-dev protobuf-compiler-grpc etcd-server etcd-client openssl)
@@ -30,7 +30,7 @@ page_packages=(chromium fonts-dejavu-core curl)
 command -v npm >/dev/null || page_packages+=(nodejs npm)
 
 # Besides, for tests/xen: the emulator, and what goes into the emulated system.
-xen_packages=(qemu-system-x86 lz4 binutils gcc libxen-dev bash util-linux mount)
+xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libxen-dev bash util-linux mount)
 
 # Besides, for `tools/package deb`.
 package_packages=(dpkg-dev debhelper po-debconf gettext lintian)

@@ -13,11 +13,11 @@ constexpr std::string_view kRequestTrailer = "Request: ";
 constexpr std::string_view kArrow = "→";
 
 /// "write /a/b 3→4" in its parts.
-struct ToldRequest {
+struct RequestWords {
   std::string_view verb, path, value;
 };
 
-ToldRequest told_request(std::string_view text) {
+RequestWords told_request(std::string_view text) {
   const std::size_t path = std::min(text.find(' '), text.size());
   const std::size_t value = std::min(text.find(' ', path + 1), text.size());
   const std::size_t begin = std::min(path + 1, text.size());
@@ -26,7 +26,7 @@ ToldRequest told_request(std::string_view text) {
 }
 
 /// Whether a first line may tell what such a value is.
-bool may_tell(std::string_view subject, const ToldRequest& request) {
+bool may_tell(std::string_view subject, const RequestWords& request) {
   // Of a state the line has the name: "back-end InitWait".
   if (request.path.ends_with("/state")) return true;
   const std::size_t arrow = request.value.find(kArrow);
@@ -67,7 +67,7 @@ class Redacted {
       rest_ += line;
       return;
     }
-    const ToldRequest request = told_request(text.substr(kRequestTrailer.size()));
+    const RequestWords request = told_request(text.substr(kRequestTrailer.size()));
     if (request.path.starts_with('/')) changes_.emplace_back().path = request.path;
     const bool has_value = (request.verb == "write" || request.verb.starts_with("create")) &&
                            !request.value.empty() && request.value != "\"\"";

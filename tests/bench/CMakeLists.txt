@@ -32,6 +32,8 @@ vxs_executable(instructions
   SOURCES instructions.cc
   LINK vxs_bench fmt::fmt CLI11::CLI11)
 
+vxs_runs_once(instructions.cc options.cc recovery.cc report.cc restart.cc update.cc)
+
 vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench)
 
 file(GLOB VXS_MICRO_BENCHMARKS CONFIGURE_DEPENDS micro_*.cc)

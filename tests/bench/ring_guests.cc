@@ -14,7 +14,7 @@ namespace vxs::bench {
 
 namespace {
 
-constexpr int kSilenceMs = 60'000;
+constexpr int kRingSilenceMs = 60'000;
 constexpr std::chrono::seconds kEndLimit{20};
 
 // One operation: the blocks.
@@ -61,7 +61,7 @@ Reply RingGuests::reply() {
     }
     pollfd poller{toolstack_.descriptor(), POLLIN, 0};
     if (toolstack_.output_pending()) poller.events |= POLLOUT;
-    if (::poll(&poller, 1, kSilenceMs) == 0) throw BenchError("the daemon does not answer");
+    if (::poll(&poller, 1, kRingSilenceMs) == 0) throw BenchError("the daemon does not answer");
     if ((poller.revents & (POLLIN | POLLHUP | POLLERR)) != 0) toolstack_.fill();
   }
 }

@@ -13,10 +13,10 @@ namespace vxs::bench {
 
 namespace {
 
-constexpr unsigned kParts = 3;
+constexpr unsigned kSessionParts = 3;
 constexpr unsigned kVmsMeasured = 10;
 
-std::string home_of(unsigned domid) { return "/local/domain/" + std::to_string(domid); }
+std::string session_home(unsigned domid) { return "/local/domain/" + std::to_string(domid); }
 
 Measurement measure_rings(Server& server, const MeasureOptions& options,
                           std::vector<RingClient>& clients) {
@@ -43,9 +43,9 @@ class RingLoopSession final : public Session {
       static_cast<void>(machine_->create_domain(domid, handle));
       clients_.push_back({RingConnection(*machine_, domid), script_(i)});
       const std::vector<std::string> owner{"n" + std::to_string(domid)};
-      requests.push_back({MessageType::kMkdir, path_body(home_of(domid))});
-      requests.push_back({MessageType::kSetPerms, perms_body(home_of(domid), owner)});
-      for (unsigned part = 0; part < kParts; ++part) {
+      requests.push_back({MessageType::kMkdir, path_body(session_home(domid))});
+      requests.push_back({MessageType::kSetPerms, perms_body(session_home(domid), owner)});
+      for (unsigned part = 0; part < kSessionParts; ++part) {
         requests.push_back({MessageType::kWrite, write_body(client_path(i, part), "10000000")});
       }
       requests.push_back({MessageType::kIntroduce, clients_.back().connection.introduction()});

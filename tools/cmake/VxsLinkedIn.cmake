@@ -10,7 +10,7 @@ find_path(VXS_SPDLOG_HEADERS spdlog/spdlog-inl.h REQUIRED)
 add_library(vxs_fmt STATIC ${CMAKE_CURRENT_LIST_DIR}/linked_in/fmt.cc)
 target_compile_definitions(vxs_fmt PUBLIC FMT_SHARED)
 add_library(vxs_spdlog STATIC ${CMAKE_CURRENT_LIST_DIR}/linked_in/spdlog.cc)
-target_compile_options(vxs_spdlog PRIVATE -O1 -g0)  # its speed matters to nobody, its size to the compiler
+target_compile_options(vxs_spdlog PRIVATE -Og -g0)  # its speed matters to nobody, its size to the compiler
 target_compile_definitions(vxs_spdlog PUBLIC SPDLOG_SHARED_LIB SPDLOG_COMPILED_LIB SPDLOG_FMT_EXTERNAL)
 target_link_libraries(vxs_spdlog PUBLIC vxs_fmt Threads::Threads)
 # The fake Xen has them, too, a shared library below programs without sanitizers.

@@ -5,8 +5,11 @@ target_include_directories(vxs_flags INTERFACE ${CMAKE_SOURCE_DIR} ${CMAKE_BINAR
 target_compile_options(vxs_flags INTERFACE
   -Wall -Wextra $<$<COMPILE_LANGUAGE:CXX>:-Wconversion> $<$<BOOL:${VXS_WERROR}>:-Werror>
   -fno-omit-frame-pointer -fstack-protector-strong
-  # The compiler inlines less in large units, and a unit is twelve files.
-  $<$<CXX_COMPILER_ID:GNU>:--param=large-unit-insns=200000>)
+  # The compiler inlines less in large units, and a unit is many files.
+  $<$<CXX_COMPILER_ID:GNU>:--param=large-unit-insns=200000>
+  # It collects its garbage from 1 GB on, instead of 128 MB.
+  $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1000000>)
+target_link_libraries(vxs_flags INTERFACE fmt::fmt spdlog::spdlog)
 
 # Several files of a library are compiled as one, because most of a file's time goes into headers. So a
 # local name is there once in a library. -DCMAKE_UNITY_BUILD=OFF compiles each file by itself: less to
@@ -14,7 +17,7 @@ target_compile_options(vxs_flags INTERFACE
 if(NOT DEFINED CMAKE_UNITY_BUILD)
   set(CMAKE_UNITY_BUILD ON)
 endif()
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 32)
 
 # Everything, dependencies' object code included, is instrumented alike.
 if(VXS_SANITIZE STREQUAL "address")
@@ -31,13 +34,7 @@ elseif(NOT VXS_SANITIZE STREQUAL "")
 endif()
 
 # The tests' own code is compiled quickly rather than well, the code under test as it is shipped.
-# g++ 12 warns of strings that it takes to be written past their end where they come out of
-# precompiled headers, and dies of headers precompiled with another -O.
 set(VXS_TEST_CODE_OPTIONS -O0)
-foreach(warning array-bounds stringop-overflow restrict mismatched-new-delete)
-  list(APPEND VXS_TEST_CODE_OPTIONS
-    $<$<AND:$<CONFIG:RelWithDebInfo>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wno-${warning}>)
-endforeach()
 
 # The counters the fuzzers steer by. Those of comparisons make every test in the same build half as
 # slow again; VXS_FUZZ=ON has them, VXS_FUZZ=light does without.
@@ -46,52 +43,60 @@ if(VXS_FUZZ)
   if(VXS_FUZZ STREQUAL "light")
     list(APPEND VXS_FUZZ_OPTIONS -fno-sanitize-coverage=trace-cmp)
   endif()
-  add_compile_options(${VXS_FUZZ_OPTIONS})
 endif()
 
-# Undefined behaviour is looked for in the product's code; in that of the tests it would cost the
-# compiler as much time as all the rest together. Not "vptr": to see whether an object is there it
-# opens a pipe, and without descriptors it takes every object for a wild one and ends the process.
-function(vxs_find_undefined_behaviour name)
-  if(NOT VXS_SANITIZE STREQUAL "address" OR CMAKE_CURRENT_SOURCE_DIR MATCHES "^${CMAKE_SOURCE_DIR}/tests")
-    return()
-  endif()
-  target_compile_options(${name} PRIVATE -fsanitize=undefined -fno-sanitize=vptr
-    -fno-sanitize-recover=undefined)
+# What the product's code alone gets: in that of the tests it would cost the compiler as much time as all
+# the rest together. Not "vptr": to see whether an object is there it opens a pipe, and without descriptors
+# it takes every object for a wild one and ends the process.
+set(VXS_PRODUCT_CODE_OPTIONS ${VXS_FUZZ_OPTIONS})
+if(VXS_SANITIZE STREQUAL "address")
+  list(APPEND VXS_PRODUCT_CODE_OPTIONS -fsanitize=undefined -fno-sanitize=vptr -fno-sanitize-recover=undefined)
+endif()
+
+# The heaviest headers are parsed once for each of the two kinds of code, PRODUCT and TEST.
+set(CMAKE_PCH_WARN_INVALID OFF)  # a target with definitions of its own parses for itself
+# libstdc++ silences false warnings about its strings by pragmas, which g++ forgets in a precompiled header.
+target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow>)
+file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/pch/empty.cc CONTENT "")
+function(vxs_precompile kind)
+  add_library(vxs_pch_${kind} STATIC ${CMAKE_BINARY_DIR}/pch/empty.cc)
+  target_compile_options(vxs_pch_${kind} PRIVATE ${VXS_${kind}_CODE_OPTIONS})
+  target_link_libraries(vxs_pch_${kind} PRIVATE vxs_flags)
+  target_precompile_headers(vxs_pch_${kind} PRIVATE <tools/cmake/precompiled.hh> ${ARGN})
 endfunction()
-
-# Parses the heaviest headers once. For the instrumented builds of CI, and the tests' own code in
-# tools/check: what is shipped is compiled as tools/quickstart does it. A missing #include goes
-# unnoticed with it.
-option(VXS_PCH "Precompile the headers nearly every file includes" OFF)
-if(VXS_PCH)
-  set(CMAKE_PCH_WARN_INVALID OFF)  # a target with definitions of its own parses for itself
-  target_link_libraries(vxs_flags INTERFACE fmt::fmt spdlog::spdlog)
-  file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/pch/empty.cc CONTENT "")
-  add_library(vxs_pch STATIC ${CMAKE_BINARY_DIR}/pch/empty.cc)
-  target_link_libraries(vxs_pch PRIVATE vxs_flags)
-  target_precompile_headers(vxs_pch PRIVATE <algorithm> <functional> <map> <memory> <string>
-    <unordered_map> <vector> <tl/expected.hpp> <fmt/format.h>)
-  vxs_find_undefined_behaviour(vxs_pch)
-  add_library(vxs_test_pch STATIC ${CMAKE_BINARY_DIR}/pch/empty.cc)
-  target_compile_options(vxs_test_pch PRIVATE ${VXS_TEST_CODE_OPTIONS})
-  target_link_libraries(vxs_test_pch PRIVATE vxs_flags GTest::gtest GTest::gmock)
-  target_precompile_headers(vxs_test_pch PRIVATE <algorithm> <functional> <map> <memory> <string>
-    <unordered_map> <vector> <tl/expected.hpp> <fmt/format.h> <gtest/gtest.h>)
+vxs_precompile(PRODUCT)
+if(VXS_TESTS)
+  vxs_precompile(TEST <random> <regex> <gmock/gmock.h> <gtest/gtest.h>)
+  target_link_libraries(vxs_pch_TEST PRIVATE GTest::gtest GTest::gmock)
 endif()
-# In folders of the tests' own code; what measures the product is compiled as the product is.
-function(vxs_is_test_code result)
-  if(CMAKE_CURRENT_SOURCE_DIR MATCHES "^${CMAKE_SOURCE_DIR}/tests" AND
-     NOT CMAKE_CURRENT_SOURCE_DIR MATCHES "^${CMAKE_SOURCE_DIR}/tests/bench")
-    set(${result} ON PARENT_SCOPE)
+
+function(vxs_compile_as kind name)
+  target_compile_options(${name} PRIVATE ${VXS_${kind}_CODE_OPTIONS})
+  target_precompile_headers(${name} REUSE_FROM vxs_pch_${kind})
+endfunction()
+# What measures the product is compiled as the product is.
+function(vxs_compile_by_folder name)
+  file(RELATIVE_PATH folder ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
+  if(folder MATCHES "^tests" AND NOT folder MATCHES "^tests/bench")
+    target_compile_definitions(${name} PRIVATE $<TARGET_PROPERTY:vxs_pch_TEST,COMPILE_DEFINITIONS>)
+    vxs_compile_as(TEST ${name})
   else()
-    set(${result} OFF PARENT_SCOPE)
+    vxs_compile_as(PRODUCT ${name})
   endif()
 endfunction()
-function(vxs_precompile name from)
-  if(VXS_PCH AND (CMAKE_BUILD_TYPE STREQUAL "None" OR from STREQUAL "vxs_test_pch"))
-    target_precompile_headers(${name} REUSE_FROM ${from})
-  endif()
+
+# vxs_runs_once(SOURCES…): files that read options or a configuration. CLI11 and toml++ take the compiler
+# four times as long with optimisation, for a millisecond at a start.
+function(vxs_runs_once)
+  set_source_files_properties(${ARGN} PROPERTIES SKIP_PRECOMPILE_HEADERS ON
+    COMPILE_OPTIONS $<IF:$<CXX_COMPILER_ID:GNU>,-Og,-O0>)
+endfunction()
+
+# vxs_runs_seldom(TARGETS…): code that no request passes. -O1 saves the compiler a quarter of its time.
+function(vxs_runs_seldom)
+  foreach(name ${ARGN})
+    target_compile_options(${name} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O1>)
+  endforeach()
 endfunction()
 
 # vxs_library(NAME SOURCES… LINK…): a static library with the project's flags.
@@ -99,14 +104,7 @@ function(vxs_library name)
   cmake_parse_arguments(A "" "" "SOURCES;LINK" ${ARGN})
   add_library(${name} STATIC ${A_SOURCES})
   target_link_libraries(${name} PUBLIC vxs_flags ${A_LINK})
-  vxs_find_undefined_behaviour(${name})
-  vxs_is_test_code(test_code)
-  if(test_code)
-    target_compile_options(${name} PRIVATE ${VXS_TEST_CODE_OPTIONS})
-    vxs_precompile(${name} vxs_test_pch)
-  else()
-    vxs_precompile(${name} vxs_pch)
-  endif()
+  vxs_compile_by_folder(${name})
 endfunction()
 
 # vxs_executable(NAME SOURCES… LINK…)
@@ -114,11 +112,7 @@ function(vxs_executable name)
   cmake_parse_arguments(A "" "" "SOURCES;LINK" ${ARGN})
   add_executable(${name} ${A_SOURCES})
   target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK})
-  vxs_find_undefined_behaviour(${name})
-  vxs_is_test_code(test_code)
-  if(test_code)
-    target_compile_options(${name} PRIVATE ${VXS_TEST_CODE_OPTIONS})
-  endif()
+  vxs_compile_by_folder(${name})
 endfunction()
 
 # vxs_test(NAME SOURCES… LINK… [TIMEOUT s] [LABELS …] [ARGS …]): one Google Test
@@ -132,10 +126,8 @@ function(vxs_test name)
   endif()
   math(EXPR hang "5 * ${A_TIMEOUT}")
   add_executable(${name} ${A_SOURCES})
-  target_compile_options(${name} PRIVATE ${VXS_TEST_CODE_OPTIONS})
   target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK} GTest::gtest GTest::gmock GTest::gtest_main)
-  vxs_precompile(${name} vxs_test_pch)
-  set_target_properties(${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 6)
+  vxs_compile_as(TEST ${name})
   add_test(NAME ${name} COMMAND ${name} ${A_ARGS})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${hang} LABELS "${A_LABELS}"
     ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR};VXS_SOURCE_DIR=${CMAKE_SOURCE_DIR}")
@@ -148,6 +140,7 @@ function(vxs_fuzzer name)
     return()
   endif()
   add_executable(${name} ${A_SOURCES})
+  vxs_compile_as(PRODUCT ${name})
   target_link_options(${name} PRIVATE -fsanitize=fuzzer)
   target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK})
 endfunction()

@@ -21,7 +21,7 @@ void add_side(Json& json, const std::string& prefix, const std::optional<std::st
   json[prefix + "permissions"] = store::format_permissions(perms);
 }
 
-Json cause_json(const reader::HistoryCommit& commit) {
+Json conflict_json(const reader::HistoryCommit& commit) {
   const auto cause = reader::conflict_cause(commit);
   if (!cause) return {};
   return {{"seq", or_null(cause->seq)},
@@ -162,7 +162,7 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
             {"op", requests.summary},
             {"paths", std::move(paths)},
             {"transaction", or_null(commit.number("Transaction"))},
-            {"conflicts_with", cause_json(commit)},
+            {"conflicts_with", conflict_json(commit)},
             {"base_seq", or_null(commit.number("Base-Seq"))},
             {"subject", commit.subject}};
   if (!connection.peer.empty()) json["peer"] = connection.peer;

@@ -14,7 +14,7 @@
 namespace vxs::tools {
 namespace {
 
-struct Row {
+struct SizeRow {
   const char* key;
   const char* name;
   reader::LineSize line;
@@ -28,13 +28,13 @@ struct Row {
 
 /// Just before the older half of minutes or hours goes for good, they take one and a half times
 /// their part; just after that the newer half is there. The rest is for each change.
-std::array<Row, 3> rows_of(const reader::HistorySize& size) {
+std::array<SizeRow, 3> rows_of(const reader::HistorySize& size) {
   constexpr double kMinutes = 1.0 / store::kMinutesPart;
   constexpr double kHours = 1.0 / store::kHoursPart;
   constexpr double kChanges = 1 - 1.0 / store::kReservePart - 1.5 * (kMinutes + kHours);
-  return {Row{"changes", "each change", size.changes, kChanges},
-          Row{"minutes", "a commit a minute", size.minutes, kMinutes / 2},
-          Row{"hours", "a commit an hour", size.hours, kHours / 2}};
+  return {SizeRow{"changes", "each change", size.changes, kChanges},
+          SizeRow{"minutes", "a commit a minute", size.minutes, kMinutes / 2},
+          SizeRow{"hours", "a commit an hour", size.hours, kHours / 2}};
 }
 
 std::string readable_bytes(double bytes) {
@@ -48,7 +48,7 @@ std::string readable_days(double days) {
   return days < 730 ? fmt::format("{:.0f} days", days) : fmt::format("{:.0f} years", days / 365);
 }
 
-Json row_json(const Row& row, std::uint64_t size) {
+Json row_json(const SizeRow& row, std::uint64_t size) {
   const double days = row.days(size);
   const auto known = [](double number) { return number == 0 ? Json() : Json(number); };
   return {
@@ -59,10 +59,10 @@ Json row_json(const Row& row, std::uint64_t size) {
       {"expected_days", known(days)}};
 }
 
-void write_rows(Output& out, const std::array<Row, 3>& rows, std::uint64_t size) {
+void write_rows(Output& out, const std::array<SizeRow, 3>& rows, std::uint64_t size) {
   out.write(Colour::kBold, fmt::format("{:<18} {:<20} {:>10} {:>10}  {}\n", "", "reaches back to",
                                        "takes", "a day", "will reach back at least"));
-  for (const Row& row : rows) {
+  for (const SizeRow& row : rows) {
     const std::string since =
         row.line.since ? reader::format_local_time(*row.line.since * store::kSecondUs) : "-";
     const std::string rate = row.line.bytes_a_day == 0 ? "-" : readable_bytes(row.line.bytes_a_day);
@@ -87,7 +87,7 @@ int run(Context& context, const RetentionOptions&) {
   const auto rows = rows_of(*measured);
   if (context.json()) {
     Json json{{"size", size == 0 ? Json() : Json(size)}};
-    for (const Row& row : rows) json[row.key] = row_json(row, size);
+    for (const SizeRow& row : rows) json[row.key] = row_json(row, size);
     context.out.write(json_line(json));
     return kExitOk;
   }

@@ -8,16 +8,11 @@
 
 #include "store/journal/format.hh"
 #include "tests/store/fault_env.hh"
+#include "tests/store/journal/modes.hh"
 #include "tests/store/journal/workload.hh"
 
 namespace vxs::store::test {
 namespace {
-
-struct Mode {
-  const char* name;
-  Durability durability;
-  bool memory_file_system;
-};
 
 class JournalModes : public ::testing::TestWithParam<Mode> {
  protected:
@@ -39,14 +34,6 @@ class JournalModes : public ::testing::TestWithParam<Mode> {
 
   FaultEnv env{1};
 };
-
-const Mode kMemory{"Memory", Durability::kMemory, true};
-const Mode kProcessMapped{"ProcessMapped", Durability::kProcess, true};
-const Mode kProcessWritten{"ProcessWritten", Durability::kProcess, false};
-const Mode kDisk{"Disk", Durability::kDisk, false};
-const Mode kQuorum{"Quorum", Durability::kQuorum, true};
-
-std::string name_of(const ::testing::TestParamInfo<Mode>& info) { return info.param.name; }
 
 INSTANTIATE_TEST_SUITE_P(Policies, JournalModes,
                          ::testing::Values(kMemory, kProcessMapped, kProcessWritten, kDisk,

@@ -6,30 +6,17 @@
 #include <thread>
 
 #include "tests/store/fault_env.hh"
+#include "tests/store/journal/modes.hh"
 #include "tests/store/journal/workload.hh"
 
 namespace vxs::store::test {
 namespace {
-
-struct Mode {
-  const char* name;
-  Durability durability;
-  bool memory_file_system;
-};
 
 class TailModes : public ::testing::TestWithParam<Mode> {
  protected:
   TailModes() { env.set_memory_file_system(GetParam().memory_file_system); }
   FaultEnv env{1};
 };
-
-const Mode kMemory{"Memory", Durability::kMemory, true};
-const Mode kProcessMapped{"ProcessMapped", Durability::kProcess, true};
-const Mode kProcessWritten{"ProcessWritten", Durability::kProcess, false};
-const Mode kDisk{"Disk", Durability::kDisk, false};
-const Mode kQuorum{"Quorum", Durability::kQuorum, true};
-
-std::string name_of(const ::testing::TestParamInfo<Mode>& info) { return info.param.name; }
 
 INSTANTIATE_TEST_SUITE_P(Policies, TailModes,
                          ::testing::Values(kMemory, kProcessMapped, kProcessWritten, kDisk,

@@ -10,9 +10,7 @@ template auto decimal_point_impl<char>(locale_ref) -> char;
 template auto locale_ref::get<std::locale>() const -> std::locale;
 template auto dragonbox::to_decimal<float>(float) noexcept -> dragonbox::decimal_fp<float>;
 template auto dragonbox::to_decimal<double>(double) noexcept -> dragonbox::decimal_fp<double>;
-#if FMT_VERSION >= 100000
-template void vformat_to<char>(buffer<char>&, string_view, vformat_args<>::type, locale_ref);
-#endif
+template void vformat_to<char>(buffer<char>&, string_view, format_args, locale_ref);
 
 }  // namespace detail
 FMT_END_NAMESPACE
