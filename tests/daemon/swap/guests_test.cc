@@ -177,9 +177,13 @@ TEST_P(GuestsThroughASwap, H9_AnIdleGuestKeepsItsEventChannel) {
 // What the C daemon does not do no guest is to wait for.
 TEST_P(GuestsThroughASwap, A19_ThePageOffersWhatTheDaemonDoes) {
   FakeGuest three = guest(3);
+  // A guest keeps what it was offered by a C daemon from 4.21 on.
+  const std::uint32_t before = three.page().get(GuestPage::kFeatures);
+  const std::uint32_t by_ours = before == 0 ? 15 : before;
   swap();
   ASSERT_EQ(write(three, "name", "three"), "");
-  EXPECT_EQ(three.page().get(GuestPage::kFeatures), GetParam() == Direction::kToStock ? 0U : 15U);
+  EXPECT_EQ(three.page().get(GuestPage::kFeatures),
+            GetParam() == Direction::kToStock ? 0U : by_ours);
 }
 
 // Where the toolstack keeps no nodes of its domains, Xen says what was bound.

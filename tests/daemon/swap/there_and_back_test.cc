@@ -269,12 +269,16 @@ TEST_F(ThereAndBack, GuestsOnRingsGoOn) {
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
 }
 
-// The packaged one ends itself over anything but version 1.
+/// Of a C daemon: features came with version 2 of the stream, in Xen 4.21.
+bool has_features(WireClient stock) { return !stock.call(support::kGetFeature, "").is_error(); }
+
+// A C daemon ends itself over a version that it does not read.
 TEST_F(ThereAndBack, H4_AVersionThatTheOtherDaemonDoesNotReadIsRefused) {
+  const char* const next = has_features(client()) ? "3" : "2";
   there();
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
-  for (const char* version : {"0", "2", "3", "garbage"}) {
+  for (const char* version : {"0", next, "4", "garbage"}) {
     WireClient requester = client();
     EXPECT_EQ(live_update(requester, stock_binary(), {"-v", version}),
               "Migration stream version not supported.");
@@ -315,6 +319,7 @@ TEST_F(ThereAndBack, H5_TheRequestersOwnTransactionIsNotWaitedFor) {
 }
 
 TEST_F(ThereAndBack, H8_WhatTheCDaemonCannotCarryIsLoggedByConnectionAndDomain) {
+  const std::size_t of_dom0 = has_features(client()) ? 1 : 0;
   there();
   WireClient dom0 = client();
   for (const char* const domid : {"4", "5"}) {
@@ -337,6 +342,11 @@ TEST_F(ThereAndBack, H8_WhatTheCDaemonCannotCarryIsLoggedByConnectionAndDomain) 
     const auto at = line.find("not carried: ");
     if (at != std::string::npos) lines.push_back(line.substr(at));
   }
+  EXPECT_EQ(std::erase_if(lines,
+                          [](const auto& line) {
+                            return line.starts_with("not carried: domain 0: the features");
+                          }),
+            of_dom0);
   EXPECT_THAT(
       lines,
       testing::UnorderedElementsAre(
@@ -351,7 +361,7 @@ TEST_F(ThereAndBack, H8_WhatTheCDaemonCannotCarryIsLoggedByConnectionAndDomain) 
           "not carried: domain 4: the features that were set (6) are lost",
           "not carried: domain 5: it has no ring and owns no node: features and quotas that were "
           "set are lost"));
-  EXPECT_THAT(output(), HasSubstr("; 6 not carried"));
+  EXPECT_THAT(output(), HasSubstr("; " + std::to_string(6 + of_dom0) + " not carried"));
   // And so it is.
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif/0", ""), "");
   EXPECT_THAT(three.drain(50ms), testing::UnorderedElementsAre(Event{"device/vif/0", "d"},
