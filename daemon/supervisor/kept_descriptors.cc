@@ -7,6 +7,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <cstdlib>
+#include <sstream>
 #include <utility>
 
 #include "daemon/host/process/listen_socket.hh"
@@ -51,11 +53,11 @@ void KeptDescriptors::take_passed(std::vector<Kept> passed) {
 
 void KeptDescriptors::keep(const std::string& name, process::Descriptor fd) {
   make_ours(name, fd.get());
+  unclaimed_.erase(name);
   // Each daemon gives again what it was given. Replacing it would leave the service manager without
   // it for a moment.
   if (const int kept = find(name); kept >= 0 && are_same(kept, fd.get())) return;
-  // The name of a client is never that of another connection.
-  if (kept_.contains(name) || !client_number(name)) manager_.remove(name);
+  manager_.remove(name);
   kept_.insert_or_assign(name, std::move(fd));
   manager_.store(name);
 }
@@ -67,11 +69,35 @@ bool KeptDescriptors::release(const std::string& name) {
   return true;
 }
 
-void KeptDescriptors::release_unclaimed() {
-  const std::set<std::string> stored = manager_.stored();
-  for (const std::string& name : stored) {
-    if (!kept_.contains(name)) manager_.remove(name);
+std::string KeptDescriptors::pass_on() const {
+  std::string variable = std::string(kKeptVariable) + '=';
+  for (const auto& [name, fd] : kept_) {
+    (void)::fcntl(fd.get(), F_SETFD, 0);
+    variable += std::to_string(fd.get()) + '=' + name + ':';
   }
+  return variable;
+}
+
+void KeptDescriptors::take_back() const {
+  for (const auto& [name, fd] : kept_) (void)::fcntl(fd.get(), F_SETFD, FD_CLOEXEC);
+}
+
+void KeptDescriptors::take_over() {
+  const char* const variable = std::getenv(kKeptVariable);
+  if (variable == nullptr) return;
+  std::istringstream list(variable);
+  ::unsetenv(kKeptVariable);
+  int fd = -1;
+  for (std::string name; std::getline((list >> fd).ignore(), name, ':');) {
+    if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) continue;
+    kept_.insert_or_assign(name, process::Descriptor(fd));
+    manager_.note_stored(name);
+    unclaimed_.insert(name);
+  }
+}
+
+void KeptDescriptors::release_unclaimed() {
+  for (const std::string& name : std::exchange(unclaimed_, {})) release(name);
 }
 
 int KeptDescriptors::find(const std::string& name) const {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -10,6 +11,9 @@
 #include "daemon/supervisor/service_manager.hh"
 
 namespace vxs::supervisor {
+
+/// From a supervisor to the program that it becomes: "NUMBER=NAME:" for each descriptor.
+inline constexpr const char* kKeptVariable = "VXENSTORED_SUPERVISOR_KEPT";
 
 /// By name. The service manager gets each of them as well, for the next supervisor. One thread.
 class KeptDescriptors {
@@ -23,9 +27,19 @@ class KeptDescriptors {
   void keep(const std::string& name, process::Descriptor fd);
   /// False: there is none of this name.
   bool release(const std::string& name);
-  /// Takes from the service manager what is not kept here: connections that ended while the
-  /// supervisor became another program.
+
+  // --- this process becomes another program ----------------------------------
+  /// Leaves all descriptors open over an exec, so that the daemon may die meanwhile. Returns
+  /// kKeptVariable with its value, for the environment.
+  [[nodiscard]] std::string pass_on() const;
+  /// Undoes pass_on(), because the exec failed.
+  void take_back() const;
+  /// In the new program: takes what was passed on, and kKeptVariable out of the environment.
+  void take_over();
+  /// Releases what was taken over and not given to keep() since: the daemon closed it meanwhile.
   void release_unclaimed();
+  /// The daemon died before it named all that it had, so that the next one gets everything.
+  void claim_all() noexcept { unclaimed_.clear(); }
 
   /// -1: there is none.
   [[nodiscard]] int find(const std::string& name) const;
@@ -38,6 +52,7 @@ class KeptDescriptors {
  private:
   ServiceManager& manager_;
   std::map<std::string, process::Descriptor> kept_;
+  std::set<std::string> unclaimed_;
 };
 
 }  // namespace vxs::supervisor

@@ -42,7 +42,7 @@
 //
 // After that the supervisor becomes the program that a package put in its place, if one did:
 //
-//   RENEW      descriptor of a channel      -->   closes all it has, and says HELLO there as the
+//   RENEW      descriptor of a channel      -->   keeps all it has, and says HELLO there as the
 //                                                 new program, with the pid of the old one
 //
 // If the new one ends before READY, or does not say it in time (SIGKILL then), the old one is

@@ -17,7 +17,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <optional>
-#include <sstream>
 #include <string_view>
 
 #include "store/crash_point.hh"
@@ -76,8 +75,6 @@ ServiceManager ServiceManager::from_environment(std::vector<Kept>& passed) {
   if (is_us(take("WATCHDOG_PID")) && manager.active()) {
     manager.watchdog_ = std::chrono::microseconds(number(interval).value_or(0));
   }
-  std::istringstream names(take(kStoredVariable));
-  for (std::string name; std::getline(names, name, ':');) manager.stored_.insert(name);
   manager.take_passed(passed);
   return manager;
 }
@@ -86,8 +83,7 @@ std::vector<std::string> ServiceManager::variables() const {
   assert(!has_pending());
   if (!active()) return {};
   return {"NOTIFY_SOCKET=" + address_, fmt::format("WATCHDOG_USEC={}", watchdog_.count()),
-          fmt::format("{}={:d}", kManagedVariable, restarts_us_),
-          fmt::format("{}={}", kStoredVariable, fmt::join(stored_, ":"))};
+          fmt::format("{}={:d}", kManagedVariable, restarts_us_)};
 }
 
 void ServiceManager::take_passed(std::vector<Kept>& passed) {

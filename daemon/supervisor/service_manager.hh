@@ -17,9 +17,6 @@ namespace vxs::supervisor {
 /// store nor Restart=, and a manager does not tell a service which of the two it has: systemd has
 /// FDSTORE= since version 254, and for Restart= nothing. So the unit says that it has both.
 inline constexpr const char* kManagedVariable = "VXENSTORED_MANAGED";
-/// From a supervisor to the program that it becomes: the names in the manager's store, with colons
-/// between them.
-inline constexpr const char* kStoredVariable = "VXENSTORED_SUPERVISOR_STORED";
 
 /// Speaks to the service manager through a socket that never blocks: what it does not take is
 /// queued, in order, and is never more than a few messages per descriptor. Without NOTIFY_SOCKET
@@ -57,8 +54,10 @@ class ServiceManager {
   void store(const std::string& name);
   /// FDSTOREREMOVE=1, if it is in the store.
   void remove(const std::string& name);
-  /// The names that are in the store.
-  [[nodiscard]] const std::set<std::string>& stored() const noexcept { return stored_; }
+  /// The program that this process was before has stored it.
+  void note_stored(const std::string& name) {
+    if (restarts_us()) stored_.insert(name);
+  }
 
   /// The socket, for when has_pending(): wants to become writable. -1: call again in a while.
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }

@@ -107,6 +107,8 @@ process::StartResult<void> Supervisor::adopt(int channel) {
   if (!child) return tl::unexpected(child.error());
   child_ = std::move(*child);
   channel_ = Channel(process::Descriptor(channel));
+  kept_.take_over();
+  starts_ = 1;
   ever_ready_ = true;
   options_.on_ready = nullptr;
   spdlog::warn("supervisor: going on for one that {}; the daemon is pid {}",
@@ -268,6 +270,8 @@ void Supervisor::handle_end() {
   channel_ = Channel();
   VXS_CRASH_POINT("supervisor-reaped");
   watchdog_.end();
+  renewal_.reset();
+  kept_.claim_all();
   // Nobody tells how an adopted daemon ended.
   const int status = known_status.value_or(stopping_ ? 0 : SIGKILL);
   if (hand_over_ && !stopping_) return hand_over();

@@ -154,7 +154,10 @@ void Supervisor::renew() {
     return spdlog::error("supervisor: {} does not run here; going on as before", file);
   }
   spdlog::info("supervisor: becoming {} of a later version", file);
-  const auto error = become_installed(file, channel.get(), manager_.variables());
+  std::vector<std::string> variables = manager_.variables();
+  variables.push_back(kept_.pass_on());
+  const auto error = become_installed(file, channel.get(), std::move(variables));
+  kept_.take_back();
   spdlog::error("supervisor: {}; going on as before", error.text);
 }
 

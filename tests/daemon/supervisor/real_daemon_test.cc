@@ -161,6 +161,14 @@ class RenewalUnderSystemd : public RealDaemonUnderSystemd {
     ASSERT_EQ(asks.call(0, zstrings({"live-update", "-f", program_})).error(), "");
     ASSERT_EQ(asks.call(0, zstrings({"live-update", "-s"})).error(), "");
   }
+  /// Returns when the supervisor is neither the old program nor the new one.
+  void begin_renewal(WireClient& asks) {
+    update_to("[ $1 != --version ] || exit 0\necho between\nuntil [ -e " + dir_.path() +
+                  "/go ]; do sleep 0.01; done\nexec " + built_ + " \"$@\"\n",
+              asks);
+    ASSERT_TRUE(says("between"));
+  }
+  void end_renewal() const { std::ofstream(dir_.path() + "/go").flush(); }
   /// The same as eventually(), while systemd reads.
   bool comes(const std::function<bool()>& condition) {
     return eventually([&] {
@@ -179,17 +187,13 @@ class RenewalUnderSystemd : public RealDaemonUnderSystemd {
 TEST_F(RenewalUnderSystemd, H7_TheStoreHasWhoStaysAndWhoComesButNotWhoLeftMeanwhile) {
   const auto stays = client();
   auto leaves = client();
-  const std::string go = dir_.path() + "/go";
-  update_to("[ $1 != --version ] || exit 0\necho between\nuntil [ -e " + go +
-                " ]; do sleep 0.01; done\nexec " + built_ + " \"$@\"\n",
-            *stays);
-  ASSERT_TRUE(says("between"));
+  begin_renewal(*stays);
   (void)systemd_.read();
   systemd_.states.clear();
   systemd_.removed.clear();
   leaves.reset();
   ASSERT_EQ(write(*stays, "/a", "1"), "");
-  std::ofstream(go).flush();
+  end_renewal();
   const auto is_client = [](const std::string& name) {
     return supervisor::client_number(name).has_value();
   };
@@ -204,6 +208,19 @@ TEST_F(RenewalUnderSystemd, H7_TheStoreHasWhoStaysAndWhoComesButNotWhoLeftMeanwh
   supervised_->start_again(launch());
   EXPECT_EQ(read(*stays, "/a"), "1");
   EXPECT_EQ(read(*newcomer, "/a"), "1");
+}
+
+TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatDiesMeanwhileLosesNobody) {
+  const auto stays = client();
+  update_to(
+      "[ $1 != --version ] || { read daemon _ </proc/$PPID/task/$PPID/children; kill -9 $daemon; "
+      "exit; }\nexec " +
+          built_ + " \"$@\"\n",
+      *stays);
+  EXPECT_TRUE(says("going on for one that was replaced"));
+  EXPECT_TRUE(says("after a death of signal 9"));
+  EXPECT_EQ(write(*stays, "/a", "1"), "");
+  EXPECT_EQ(read(*client(), "/a"), "1");
 }
 
 TEST_F(RenewalUnderSystemd, H7_AProgramThatDoesNotRunIsNotTaken) {
