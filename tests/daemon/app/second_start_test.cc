@@ -157,7 +157,9 @@ TEST_F(SecondStart, Bug_I8_IsASuccessAlsoWhereItsFilesWereRemoved) {
     for (const auto& file : files) support::remove_in_use(first_.dir() + "/" + file);
     const auto second = start_beside(first_, {});
     EXPECT_EQ(second.status, 0) << second.text;
-    EXPECT_THAT(second.text, HasSubstr(named(first_.pid())));
+    // A socket that was bound anew names the daemon until the supervisor has it.
+    EXPECT_THAT(second.text,
+                testing::AnyOf(HasSubstr(named(first_.pid())), HasSubstr(named(first_.daemon()))));
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/"})).error(), "");
   }
 }
