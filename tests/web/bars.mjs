@@ -1,5 +1,6 @@
 // How fast the page is, and what it costs, on a long history that a real daemon goes on with: `run bars`.
-// The machine may be busy: where it matters, a bar is on CPU time, and the wall time is told beside it.
+// The long form needs an idle machine, and judges what a user waits. The short form judges CPU time, because
+// other tests run beside it.
 import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
@@ -116,9 +117,9 @@ test('each question is answered in a tenth of a second', async () => {
     const mean = cpu.reduce((sum, each) => sum + each) / repeats;
     tell(`${name}: CPU ${mean.toFixed(1)} ms, 99 of 100 within ${quantile(cpu, 0.99)};`,
       `wall ${quantile(wall, 0.5).toFixed()}, 99 of 100 within ${quantile(wall, 0.99).toFixed()}`);
-    bar = Math.max(bar, quantile(cpu, 0.99));
+    bar = Math.max(bar, quantile(isLong ? wall : cpu, 0.99));
   }
-  within(bar, 100, 'CPU ms of the dearest');
+  within(bar, 100, 'ms of the dearest');
 });
 
 /// Runs in the page before its own files: tells when the first VM is drawn.
@@ -149,7 +150,7 @@ test('the first picture is there in half a second', async () => {
   }
   tell(`first picture: CPU of browser and server ${quantile(costs, 0.5).toFixed()} ms;`,
     `wall ${quantile(times, 0.5).toFixed()}, the fastest ${Math.min(...times).toFixed()}`);
-  within(quantile(costs, 0.5), 500, 'CPU ms until the first picture');
+  within(quantile(isLong ? times : costs, 0.5), 500, 'ms until the first picture');
 });
 
 test('a change is on the screen within a second', async () => {
@@ -160,12 +161,13 @@ test('a change is on the screen within a second', async () => {
     await sleep(1500);
     const begin = performance.now();
     await daemon.write('/tool/now', `text${i}`);
-    await page.locator('.change', { hasText: `text${i}` }).first().waitFor();
+    // A locator would look only twice a second.
+    await page.waitForFunction((text) => document.querySelector('.change')?.textContent.includes(text), `text${i}`, { polling: 20 });
     times.push(performance.now() - begin);
   }
   await page.context().close();
   tell(`change to screen: ${quantile(times, 0.5).toFixed()} ms, at most ${Math.max(...times).toFixed()}`);
-  if (isLong) assert.ok(quantile(times, 0.5) < 1000); // nearly all of it is waiting, here for a processor
+  if (isLong) assert.ok(Math.max(...times) < 1000);
 });
 
 test('the files of the page are small', async () => {
@@ -202,9 +204,10 @@ test('an idle page costs nothing, and the server little memory', async () => {
   const readers = await childrenOf(server.pid);
   assert.equal(readers.length, 1, 'what waits for the next change');
   const answers = await answersMs();
-  const cost = await costOf([daemon.pid, server.pid, ...readers]);
-  assert.deepEqual(await childrenOf(server.pid), readers);
-  assert.equal(await answersMs(), answers, 'nothing was asked meanwhile');
+  const asked = [];
+  page.on('request', (request) => asked.push(new URL(request.url()).pathname));
+  const cost = (await costOf([daemon.pid, server.pid, ...readers])) + (await answersMs()) - answers;
+  assert.deepEqual(asked.filter((path) => path !== '/api/status'), []);
   const peak = Number(/VmHWM:\s+(\d+)/.exec(await readProc(server.pid, 'status'))[1]) / 1024;
   await page.context().close();
   tell(`idle for ${seconds} s: the daemon alone ${without.toFixed(1)} ms of CPU; with an open page all ${cost.toFixed(1)} ms`);

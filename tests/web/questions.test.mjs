@@ -39,110 +39,131 @@ async function said(selector, text) {
   return found.innerText();
 }
 
-test('why did bridge1 not start', () =>
-  onPage('', async () => {
-    await (await lineOf('bridge1')).click();
-    await said('aside .cause', 'vmnet7');
-    await said('aside .device[open] .steps', 'hotplug status: error');
-  }));
+/// Goes to an element with Tab and Shift-Tab alone.
+async function tabTo(element) {
+  const keyTo = ([it]) => {
+    if (!it) return 'Tab'; // a lane that is far below the focus
+    if (it === document.activeElement) return null;
+    return it.compareDocumentPosition(document.activeElement) & Node.DOCUMENT_POSITION_FOLLOWING ? 'Shift+Tab' : 'Tab';
+  };
+  await element.waitFor();
+  for (let presses = 0, key; (key = await element.evaluateAll(keyTo)); ++presses) {
+    assert.ok(presses < 300, `the keyboard does not reach ${element}`);
+    await page.keyboard.press(key);
+  }
+}
+const hands = {
+  clicks: {
+    open: (element) => element.click(),
+    type: (field, text) => field.fill(text),
+    choose: (list, option) => list.selectOption(option),
+  },
+  keys: {
+    open: (element) => tabTo(element).then(() => page.keyboard.press('Enter')),
+    type: (field, text) => tabTo(field).then(() => page.keyboard.type(text)),
+    choose: (list, option) => tabTo(list).then(() => page.keyboard.press(option[0])),
+  },
+};
+/// A test for each of the hands, on a page that knows nothing of the test before.
+function question(name, path, steps) {
+  for (const [by, hand] of Object.entries(hands)) {
+    test(`${name}, by ${by}`, async () => {
+      await page.goto(`${server.origin}/icon.svg`);
+      await onPage(path, () => steps(hand));
+    });
+  }
+}
 
-test('why has silent1 no network: seen without a click', () =>
-  onPage('', async () => {
-    await said('.lane.device', 'never answered');
-  }));
+question('why did bridge1 not start', '', async (hand) => {
+  await hand.open(await lineOf('bridge1'));
+  await said('aside .cause', 'vmnet7');
+  await said('aside .device[open] .steps', 'hotplug status: error');
+});
 
-test('why did a VM with a reused domid fail', () =>
-  onPage('#/lives?show=failed', async () => {
-    await (await lineOf('reused1')).click();
-    await said('aside .cause', 'earlier dom');
-  }));
+question('why has silent1 no network: seen without a click', '', async () => {
+  await said('.lane.device', 'never answered');
+});
 
-test('when did vif 0 of web1 connect, and how long was each step', () =>
-  onPage('', async () => {
-    await lineOf('web1');
-    await page.locator('.life:has-text("web1")').locator('.lane.device:has-text("vif 0")').click();
-    const steps = await said('aside .device[open] .steps', 'front Connected');
-    assert.match(steps, /\d\d:\d\d:\d\d\.\d{3}\s+\+[\d.]+ m?s\s+front Connected/);
-  }));
+question('why did a VM with a reused domid fail', '#/lives?show=failed', async (hand) => {
+  await hand.open(await lineOf('reused1'));
+  await said('aside .cause', 'earlier dom');
+});
 
-test('what differs between a good and a bad start', () =>
-  onPage('', async () => {
-    await (await lineOf('bridge1')).click();
-    await page.click('aside summary:has-text("How its start differs")');
-    await said('aside .nodes li', 'vmnet7');
-  }));
+question('when did vif 0 of web1 connect, and how long was each step', '', async (hand) => {
+  await lineOf('web1');
+  await hand.open(page.locator('.life:has-text("web1")').locator('.lane.device:has-text("vif 0")'));
+  const steps = await said('aside .device[open] .steps', 'front Connected');
+  assert.match(steps, /\d\d:\d\d:\d\d\.\d{3}\s+\+[\d.]+ m?s\s+front Connected/);
+});
 
-test('what was just before the crash of later1, and when was it', () =>
-  onPage('', async () => {
-    await (await lineOf('later1')).click();
-    assert.match(await said('aside p', 'Crashed'), /at \d\d:\d\d:\d\d/);
-    await said('aside .change', 'shutdown crash');
-    await page.locator('aside .change').nth(5).waitFor();
-  }));
+question('what differs between a good and a bad start', '', async (hand) => {
+  await hand.open(await lineOf('bridge1'));
+  await hand.open(page.locator('aside summary:has-text("How its start differs")').first());
+  await said('aside .nodes li', 'vmnet7');
+});
 
-test('which nodes outlived their domain', () =>
-  onPage('', async () => {
-    await page.click('.toolbar a:has-text("Left nodes")');
-    await (await lineOf('earlier1')).click();
-    await said('aside details', '/local/domain/0/backend/vbd/12');
-    assert.equal(await page.locator('.lane.vm:has-text("web1")').count(), 0);
-  }));
+question('what was just before the crash of later1, and when was it', '', async (hand) => {
+  await hand.open(await lineOf('later1'));
+  assert.match(await said('aside p', 'Crashed'), /at \d\d:\d\d:\d\d/);
+  await said('aside .change', 'shutdown crash');
+  await page.locator('aside .change').nth(5).waitFor();
+});
 
-test('who changed the bridge of web1', () =>
-  onPage('#/tree?path=/local/domain/0/backend/vif/1/0/bridge', async () => {
-    await said('aside .change', 'netadmin');
-    await said('aside dd', 'xenbr7');
-    await page.click('aside a:has-text("Before the last change")');
-    await said('aside dd', 'xenbr0');
-  }));
+question('which nodes outlived their domain', '', async (hand) => {
+  await hand.open(page.locator('.toolbar a:has-text("Left nodes")').first());
+  await hand.open(await lineOf('earlier1'));
+  await said('aside details', '/local/domain/0/backend/vbd/12');
+  assert.equal(await page.locator('.lane.vm:has-text("web1")').count(), 0);
+});
 
-test('why did the transaction of xenopsd fail', () =>
-  onPage('', async () => {
-    await page.click('#views a:has-text("Conflicts")');
-    await said('.branches li.bad', 'xl write /tool/pool/master host1→host2');
-    await said('.branches li.bad', 'EAGAIN');
-    await said('.branches li', 'create /tool/pool/slave');
-  }));
+question('who changed the bridge of web1', '#/tree?path=/local/domain/0/backend/vif/1/0/bridge', async (hand) => {
+  await said('aside .change', 'netadmin');
+  await said('aside dd', 'xenbr7');
+  await hand.open(page.locator('aside a:has-text("Before the last change")').first());
+  await said('aside dd', 'xenbr0');
+});
 
-test('what was the tree at a time, and how does a deleted subtree come back', () =>
-  onPage('#/log?by=cleanup', async () => {
-    await page.click('.change:has-text("/tool/backup")');
-    await page.click('aside a:has-text("The tree before it")');
-    await said('aside code', /vxs restore \/tool\/backup --at \d+/);
-    await said('.node', 'monday');
-  }));
+question('why did the transaction of xenopsd fail', '', async (hand) => {
+  await hand.open(page.locator('#views a:has-text("Conflicts")').first());
+  await said('.branches li.bad', 'xl write /tool/pool/master host1→host2');
+  await said('.branches li.bad', 'EAGAIN');
+  await said('.branches li', 'create /tool/pool/slave');
+});
 
-test('who writes most', () =>
-  onPage('', async () => {
-    await page.click('#views a:has-text("Writers")');
-    assert.match(await said('tbody tr', 'web2'), /web2\/3\s+20\d\s+[12]\d/);
-    assert.match(await page.locator('tbody tr').first().innerText(), /web2/);
-  }));
+question('what was the tree at a time, and how does a deleted subtree come back', '#/log?by=cleanup', async (hand) => {
+  await hand.open(page.locator('.change:has-text("/tool/backup")').first());
+  await hand.open(page.locator('aside a:has-text("The tree before it")').first());
+  await said('aside code', /vxs restore \/tool\/backup --at \d+/);
+  await said('.node', 'monday');
+});
 
-test('who took a directory from its guest', () =>
-  onPage('#/log', async () => {
-    await page.fill('input[name=path]', 'web2:data');
-    await page.selectOption('select[name=op]', 'perms');
-    await page.waitForURL(/op=perms/);
-    await page.locator('.change', { hasText: 'create' }).first().waitFor({ state: 'detached' });
-    assert.match(await page.locator('.change').first().innerText(), /tidy\s+(web2\/3\s+)?perms web2:data n0/);
-  }));
+question('who writes most', '', async (hand) => {
+  await hand.open(page.locator('#views a:has-text("Writers")').first());
+  assert.match(await said('tbody tr', 'web2'), /web2\/3\s+20\d\s+[12]\d/);
+  assert.match(await page.locator('tbody tr').first().innerText(), /web2/);
+});
 
-test('what did one command write', () =>
-  onPage('', async () => {
-    await page.fill('#search', 'fix-perms');
-    await page.press('#search', 'Enter');
-    await page.click('h2:has-text("Done by it") a');
-    await said('.log .change', 'perms');
-    await page.locator('.log .change').nth(1).waitFor(); // they come one after the other
-    assert.equal(await page.locator('.log .change').count(), 2);
-  }));
+question('who took a directory from its guest', '#/log', async (hand) => {
+  await hand.type(page.locator('input[name=path]'), 'web2:data');
+  await hand.choose(page.locator('select[name=op]'), 'perms');
+  await page.waitForURL(/op=perms/);
+  await page.locator('.change', { hasText: 'create' }).first().waitFor({ state: 'detached' });
+  assert.match(await page.locator('.change').first().innerText(), /tidy\s+(web2\/3\s+)?perms web2:data n0/);
+});
 
-test('since when does any VM have the bridge xenbr7', () =>
-  onPage('#/log?value=xenbr7', async () => {
-    await said('.change', 'netadmin');
-    assert.match(await page.locator('.change').last().innerText(), /netadmin/);
-  }));
+question('what did one command write', '', async (hand) => {
+  await hand.type(page.locator('#search'), 'fix-perms');
+  await page.keyboard.press('Enter');
+  await hand.open(page.locator('h2:has-text("Done by it") a').first());
+  await said('.log .change', 'perms');
+  await page.locator('.log .change').nth(1).waitFor(); // they come one after the other
+  assert.equal(await page.locator('.log .change').count(), 2);
+});
+
+question('since when does any VM have the bridge xenbr7', '#/log?value=xenbr7', async () => {
+  await said('.change', 'netadmin');
+  assert.match(await page.locator('.change').last().innerText(), /netadmin/);
+});
 
 test('the keyboard alone: a view, a line, its panel, search, and back', () =>
   onPage('', async () => {
@@ -167,6 +188,25 @@ test('the keyboard alone: a view, a line, its panel, search, and back', () =>
     await page.keyboard.press('Escape');
     assert.equal(await page.locator('aside').count(), 1, 'the help closes first');
   }));
+
+test('a time that is typed is in the zone of the times that are shown', async () => {
+  const abroad = await openPage(browser, server, { path: '#/log?by=netadmin', timezoneId: 'Asia/Kathmandu' });
+  const [day, time] = await Promise.all(['h3', 'time'].map((each) => abroad.locator(`.changes ${each}`).first().innerText()));
+  await abroad.goto(`${server.origin}/#/log?until=${day}T${time}`);
+  await abroad.locator('.change').nth(10).waitFor();
+  assert.equal(await abroad.locator('.change time').first().innerText(), time);
+  await abroad.context().close();
+});
+
+test('search finds some names of a path, and each writer leads to its changes', async () => {
+  await onPage('#/search?q=0/bridge', () => said('.change', 'xenbr7'));
+  for (const who of ['kernel dom0', 'daemon']) {
+    await onPage('#/writers', async () => {
+      await page.click(`td a:text-is("${who}")`);
+      await page.locator('.log .change').first().waitFor();
+    });
+  }
+});
 
 test('light, dark, laptop and phone: nothing runs out of the page', async () => {
   const ground = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);

@@ -147,3 +147,21 @@ test('a page that is closed leaves no process behind', async () => {
   for (let tries = 0; tries < 300 && (await children()) !== ''; ++tries) await sleep(200);
   assert.equal(await children(), '');
 });
+
+test('a guest with hundreds of devices does not blank the page', async () => {
+  const nodes = Array.from({ length: 200 }, (_, i) => [`/local/domain/7/device/vbd/${i}/state`, '1']);
+  await run('xenstore-write', nodes.flat(), { env: daemon.environment });
+  const other = await openPage(browser, server, { path: '#/constructor' });
+  await other.locator('.lane.device').nth(190).scrollIntoViewIfNeeded();
+  await sleep(300);
+  assert.ok((await other.locator('.lane.device').count()) > 0);
+  assert.deepEqual(other.faults, []);
+  await other.context().close();
+});
+
+test('without a daemon the page says what to do, and not that it is live', async () => {
+  await daemon.stop();
+  const other = await openPage(browser, server);
+  await other.locator('[role=alert]', { hasText: 'no daemon answers' }).waitFor();
+  assert.equal(await other.locator('.state.live').count(), 0);
+});

@@ -76,7 +76,7 @@ export const startBrowser = () =>
 export async function openPage(browser, server, { path = '', ...options } = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 720 }, timezoneId: 'UTC', ...options });
   const page = await context.newPage();
-  page.setDefaultTimeout(300_000); // the machine may have much to do
+  page.setDefaultTimeout(Number(process.env.VXS_PAGE_PATIENCE_MS ?? 300_000)); // the machine may have much to do
   page.faults = [];
   page.on('pageerror', (error) => page.faults.push(String(error)));
   page.on('console', (message) => {

@@ -40,7 +40,8 @@ void tell(Context& context, const web::Listener& listener, const std::string& to
   const int port = listener.port == 0 ? kUsualPort : listener.port;
   // Browsers send nothing of what is behind the #.
   const std::string address =
-      fmt::format("http://localhost:{}/#host={}&token={}", port, this_host(), token);
+      fmt::format("http://localhost:{}/#host={}{}&token={}", port, this_host(),
+                  context.common.repository.empty() ? "" : "&copy=1", token);
   const passwd* const user = ::getpwuid(::geteuid());
   const std::string ssh =
       fmt::format("ssh -CN -L {}:{} {}@{}", port,

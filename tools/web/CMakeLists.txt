@@ -35,3 +35,5 @@ set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES
 vxs_library(vxs_web
   SOURCES access.cc answer.cc listen.cc question.cc server.cc ${CMAKE_CURRENT_BINARY_DIR}/assets.cc
   LINK vxs_history_reader vxs_http nlohmann_json::nlohmann_json fmt::fmt)
+# ccache does not see the files that the assembler includes.
+set_target_properties(vxs_web PROPERTIES CXX_COMPILER_LAUNCHER "")

@@ -1,6 +1,6 @@
 // The frame around the views: where they are, search, and whether what is shown is current.
 import { Change } from './changes.js';
-import { follow, hostName, takeToken, useAnswer, useIsDrawn } from './client.js';
+import { ask, follow, hostName, isCopy, takeToken, useAnswer, useIsDrawn } from './client.js';
 import { Conflicts } from './conflicts.js';
 import { Hosts } from './hosts.js';
 import { help, useKeys } from './keys.js';
@@ -13,6 +13,7 @@ import { Tree } from './tree.js';
 import { Writers } from './writers.js';
 
 const views = {
+  __proto__: null, // an address may name anything
   lives: ['Lives', Lives],
   log: ['Log', Log],
   tree: ['Tree', Tree],
@@ -24,8 +25,30 @@ const views = {
 const states = {
   wait: ['…', 'Connecting'],
   live: ['live', 'Changes appear here within a second'],
+  copy: ['copy', 'This history was named with --repository. What is added to it appears here'],
+  trouble: ['trouble', 'What is shown may be old'],
   lost: ['no connection', 'Does vxs web still run, and the ssh to it? This page tries again by itself'],
 };
+
+/// What `vxs status` calls urgent. It is asked once a minute, because a dead daemon sends no change.
+function useTroubles(isWanted) {
+  const [troubles, setTroubles] = useState([]);
+  useEffect(() => {
+    if (!isWanted) return undefined;
+    async function look() {
+      try {
+        if (document.hidden) return;
+        for await (const row of ask('status')) if (row.troubles) setTroubles(row.troubles.filter((each) => each.urgent));
+      } catch {
+        // follow() tells of a server that is gone.
+      }
+    }
+    look();
+    const timer = setInterval(look, 60_000);
+    return () => clearInterval(timer);
+  }, [isWanted]);
+  return troubles;
+}
 
 function Top({ route, state, conflicts }) {
   const hosts = useAnswer(useIsDrawn() ? 'fleet' : null, {}, true);
@@ -74,11 +97,14 @@ function App() {
     document.title = `${views[route.view]?.[0] ?? 'Search'} – ${hostName()}`;
   }, [route.view]);
   const conflicts = useAnswer(isDrawn || route.view === 'conflicts' ? 'conflicts' : null);
+  const troubles = useTroubles(state === 'live' && !isCopy());
+  const whileLive = isCopy() ? 'copy' : troubles.length > 0 ? 'trouble' : 'live';
   if (state === 'refused') return html`<${Refused} />`;
   const [, View] = views[route.view] ?? views.lives;
   const { change, ...fields } = route.fields;
   return html`
-    <${Top} route=${route} state=${state} conflicts=${conflicts} />
+    <${Top} route=${route} state=${state === 'live' ? whileLive : state} conflicts=${conflicts} />
+    ${troubles.map(({ what, advice }) => html`<p class="note bad" role="alert"><b>${what}</b> ${advice}</p>`)}
     ${conflicts.note && html`<p class="note">${conflicts.note}</p>`}
     <main class=${change ? 'has-change' : ''}>
       <${View} route=${route} conflicts=${conflicts} />

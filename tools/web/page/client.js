@@ -1,18 +1,22 @@
 // Asks the server. A question is a command of vxs, and its answer are the lines that `vxs --json` prints:
 // vxs(1), JSON, has their keys.
 import { useEffect, useState } from './preact.js';
+import { withZone } from './time.js';
 
-/// The address that `vxs web` prints ends in #host=xen1&token=…. Both are kept for this tab alone.
+/// The address that `vxs web` prints ends in #host=xen1&token=…. That is kept for this tab alone.
 /// False: this address does not.
 export function takeToken() {
   const said = new URLSearchParams(location.hash.slice(1));
   if (!said.has('token')) return false;
   sessionStorage.setItem('token', said.get('token'));
   sessionStorage.setItem('host', said.get('host') ?? '');
+  sessionStorage.setItem('copy', said.get('copy') ?? '');
   history.replaceState(null, '', '#/');
   return true;
 }
 export const hostName = () => sessionStorage.getItem('host') || 'Xenstore';
+/// The history is not that of the server's own daemon.
+export const isCopy = () => Boolean(sessionStorage.getItem('copy'));
 
 /// Guests choose names and values. Whatever would not be seen, or would turn the text around it, is
 /// written as vxs writes it: \n, \x1b, \u202e.
@@ -50,7 +54,8 @@ function addressOf(command, fields) {
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries(fields)) {
     for (const each of [value].flat()) {
-      if (each !== undefined && each !== null && each !== '' && each !== false) query.append(name, each);
+      if (each === undefined || each === null || each === '' || each === false) continue;
+      query.append(name, ['since', 'until', 'moment'].includes(name) ? withZone(each) : each);
     }
   }
   return `/api/${command}?${query}`;
@@ -130,11 +135,11 @@ export function follow(show) {
   begin();
 }
 
-/// False until the view has its first answer on the screen, or for half a second. The first picture is there
-/// sooner if nothing else is asked meanwhile.
 let noteAnswer;
 const firstAnswer = new Promise((resolve) => (noteAnswer = resolve));
 setTimeout(noteAnswer, 500);
+/// False until the view has its first answer, for half a second at most. The first picture is there sooner if
+/// nothing else is asked meanwhile.
 export function useIsDrawn() {
   const [isDrawn, setDrawn] = useState(false);
   useEffect(() => void firstAnswer.then(() => setDrawn(true)), []);
@@ -176,7 +181,7 @@ export function useAnswer(command, fields = {}, isFixed = false) {
         if (error.status === 0 && !isFirst) return; // what is shown was true, and the frame says the rest
       }
       isFirst = false;
-      if (!stop.signal.aborted) setAnswer({ subject, rows, note, error, isComplete: true });
+      if (!stop.signal.aborted) setAnswer({ subject, question, rows, note, error, isComplete: true });
       noteAnswer();
     }
     run();
@@ -186,5 +191,6 @@ export function useAnswer(command, fields = {}, isFixed = false) {
       current.delete(run);
     };
   }, [question, isFixed]);
-  return answer.subject === subject ? answer : nothing;
+  if (answer.subject !== subject) return nothing;
+  return answer.question === question ? answer : { ...answer, isComplete: false };
 }

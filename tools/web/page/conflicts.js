@@ -73,5 +73,6 @@ export function Conflicts({ route, conflicts: { rows, error, isComplete } }) {
         ${isOpen && row.conflicts_with && html`<${Branches} conflict=${row} />`}
       </section>`;
     })}
+    ${rows.length > 0 && html`<p class="said">History keeps the last 50 of each domain, and none while a domain floods it.</p>`}
   </div>`;
 }

@@ -1,7 +1,7 @@
 // The start page: each VM's life and that of its devices on one line of time. Only what is seen is in the
 // document, because a host may have thousands of lives.
 import { Said } from './changes.js';
-import { useAnswer } from './client.js';
+import { useAnswer, useIsDrawn } from './client.js';
 import { barOfLife, barsOf, keyOf, labelOf, place, placeText, usualRange } from './lanes.js';
 import { Life } from './life.js';
 import { html, useEffect, useMemo, useRef, useState } from './preact.js';
@@ -53,7 +53,9 @@ function remarksOf(life, writer) {
   return [life.end, cause, left, noise].filter(Boolean).join(', ');
 }
 
-function LifeLanes({ life, top, range, route, writer }) {
+function LifeLanes({ life, isSeen, top, range, route, writer }) {
+  // It keeps its place, because Preact would move those behind it, and what is moved loses the focus.
+  if (!isSeen) return html`<section class="life" />`;
   const key = keyOf(life);
   const isOpen = route.fields.vm === key && !route.fields.device;
   const bars = [barOfLife(range, life)].filter(Boolean);
@@ -139,24 +141,27 @@ function useRange(usual, element) {
   return { range, zoom, reset: () => setChosen(null) };
 }
 
-/// Round times, and below them transactions that failed; of those that are close, the first has a name.
+const ticksOf = (range, width) => ticks(range.from, range.to, Math.max(3, Math.floor(width / 110)));
+
+/// Round times, and below them transactions that failed; of those that are close, the first.
 function Axis({ range, width, conflicts }) {
+  const fits = ({ at, text }) => ((100 - place(range, at)) * width) / 100 > 7 * text.length;
   let free = -Infinity;
   return html`<div class=${`axis ${conflicts.length > 0 ? 'high' : ''}`}><div class="ticks">
-    ${ticks(range.from, range.to, Math.max(2, Math.floor(width / 110))).map(({ at, text }) => html`<span
+    ${ticksOf(range, width).filter(fits).map(({ at, text }) => html`<span
       key=${at} style=${{ left: `${place(range, at)}%` }}>${text}</span>`)}
     ${conflicts.map(({ row, at }) => {
-      const hasRoom = at >= free;
-      if (hasRoom) free = at + 15_000 / width;
+      if (at < free) return null;
+      free = at + 15_000 / width;
       return html`<a key=${row.commit} class="conflict" style=${{ left: `${at}%` }} href=${to('conflicts', { conflict: row.seq })}
-        title=${`${clock(Date.parse(row.time))}: a transaction of ${row.who} failed`}>✕${hasRoom && ` EAGAIN ${row.who}`}</a>`;
+        title=${`${clock(Date.parse(row.time))}: a transaction of ${row.who} failed`}>✕ EAGAIN ${row.who}</a>`;
     })}
   </div></div>`;
 }
 
 /// The same as lines behind all lanes.
 const Grid = ({ range, width, conflicts }) => html`<div class="grid">
-  ${ticks(range.from, range.to, Math.max(2, Math.floor(width / 110))).map(({ at }) => html`<i
+  ${ticksOf(range, width).map(({ at }) => html`<i
     key=${at} style=${{ left: `${place(range, at)}%` }} />`)}
   ${conflicts.map(({ row, at }) => html`<i key=${row.commit} class="conflict" style=${{ left: `${at}%` }} />`)}
 </div>`;
@@ -195,8 +200,7 @@ function goodOne(lives, life) {
 export function Lives({ route, conflicts }) {
   const [limit, setLimit] = useState(40);
   const { rows: lives, error, isComplete } = useAnswer('lives', { limit });
-  // The first picture is there sooner if nothing else is asked meanwhile.
-  const { rows: writers } = useAnswer(isComplete ? 'top' : null, { limit: 50 });
+  const { rows: writers } = useAnswer(useIsDrawn() ? 'top' : null, { limit: 50 });
   const element = useRef();
   const seen = useWindow(element);
   const usual = useMemo(() => (lives.length > 0 ? usualRange(lives) : { from: Date.now() - 60_000, to: Date.now() }), [lives]);
@@ -216,7 +220,7 @@ export function Lives({ route, conflicts }) {
     const { scrollTop, clientHeight } = element.current;
     if (top < scrollTop || top > scrollTop + clientHeight - 200) element.current.scrollTop = top - 20;
   }, [route.fields.vm, isLoaded]);
-  const isSeen = (i) => tops[i] < seen.top + seen.height + 600 && tops[i] > seen.top - 900;
+  const isSeen = (i) => tops[i] < seen.top + seen.height + 600 && (tops[i + 1] ?? height) > seen.top - 600;
   const width = Math.max(100, seen.width - (seen.width > 700 ? 190 : 130));
   const failures = conflicts.rows
     .map((row) => ({ row, at: place(range, Date.parse(row.time)) }))
@@ -225,14 +229,14 @@ export function Lives({ route, conflicts }) {
     .reverse();
   return html`
     <div class="view lives" ref=${element}>
-      <${Toolbar} lives=${lives} hasMore=${hasMore} route=${route} zoom=${zoom} reset=${reset} />
+      <${Toolbar} lives=${lives} hasMore=${hasMore || !isComplete} route=${route} zoom=${zoom} reset=${reset} />
       <${Axis} range=${range} width=${width} conflicts=${failures} />
-      ${shown.length === 0 && html`<${Said} error=${error} isComplete=${isComplete}
+      ${shown.length === 0 && html`<${Said} error=${error} isComplete=${isComplete && !hasMore}
         nothing=${lives.length === 0 ? 'There was no VM yet. The first one appears here as soon as it is made.' : 'No VM is like that.'} />`}
       <div class="lanes" style=${{ height: `${height}px` }}>
         ${shown.length > 0 && html`<${Grid} range=${range} width=${width} conflicts=${failures} />`}
-        ${shown.map((life, i) => isSeen(i) && html`<${LifeLanes}
-          key=${keyOf(life)} life=${life} top=${tops[i]} range=${range} route=${route}
+        ${shown.map((life, i) => html`<${LifeLanes}
+          key=${keyOf(life)} isSeen=${isSeen(i)} life=${life} top=${tops[i]} range=${range} route=${route}
           writer=${noisy.get(`${life.vm}/${life.domid}`)} />`)}
       </div>
     </div>

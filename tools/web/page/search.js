@@ -24,7 +24,8 @@ function Vms({ text }) {
   const found = [...lives.values()];
   return html`<section>
     <h2>VMs</h2>
-    ${found.length === 0 && html`<${Said} error=${error} isComplete=${isComplete && newest.isComplete} nothing="none" />`}
+    ${found.length === 0 && html`<${Said} error=${error} isComplete=${isComplete && newest.isComplete}
+      nothing="none has this whole name, and none of the newest 40 has it in its name" />`}
     ${found.slice(0, 20).map((life) => html`<a key=${keyOf(life)} data-row class=${`found ${life.connected ? '' : 'bad'}`}
       href=${to('lives', { vm: keyOf(life) })}>
       <b>${labelOf(life)}</b> <small>dom${life.domid}</small>${' '}
@@ -38,8 +39,10 @@ export function Search({ route }) {
   const isPath = text.startsWith('/') || text.includes(':');
   return html`<div class="view search">
     ${isPath && html`<${Found} title="Changes at or below this path" question=${{ path: text }} route=${route} />`}
-    ${!isPath && html`<${Vms} text=${text} />
-      <${Found} title="Done by it" question=${{ by: text }} route=${route} />`}
+    ${!text.startsWith('/') && html`<${Vms} text=${text} />`}
+    ${!isPath && html`<${Found} title="Done by it" question=${{ by: text }} route=${route} />`}
+    ${!isPath && text.includes('/') && html`<${Found}
+      title="Changes of paths with these names" question=${{ path: `/**/${text}/**` }} route=${route} />`}
     <${Found} title="Values with this text" question=${{ value: text }} route=${route} />
   </div>`;
 }

@@ -12,6 +12,16 @@ export function date(ms) {
   const time = new Date(ms);
   return `${time.getFullYear()}-${two(time.getMonth() + 1)}-${two(time.getDate())}`;
 }
+/// A typed time with the browser's zone, in which the page shows all times; the host may be in another one.
+/// Any other moment stays as it is.
+export function withZone(moment) {
+  const [isTime, day = date(Date.now()), hour = '0', rest = ':00'] =
+    /^(\d{4}-\d\d-\d\d)?[T ]?(?:(\d\d?)(:\d\d(?::\d\d(?:\.\d+)?)?))?$/.exec(moment) ?? [];
+  const local = `${day}T${two(hour)}${rest}`;
+  const east = -new Date(local).getTimezoneOffset();
+  if (!isTime || Number.isNaN(east)) return moment;
+  return `${local}${east < 0 ? '-' : '+'}${two(Math.floor(Math.abs(east) / 60))}${two(Math.abs(east) % 60)}`;
+}
 
 const units = [
   [1, 10, (ms) => `${ms.toFixed(1)} ms`],

@@ -4,6 +4,7 @@ import { useAnswer } from './client.js';
 import { html, useEffect, useState } from './preact.js';
 import { go, to } from './route.js';
 
+const byNumbers = new Intl.Collator('en', { numeric: true });
 /// The last part of a path.
 const nameOf = (path) => path.slice(path.lastIndexOf('/') + 1) || '/';
 /// "/", "/local", "/local/domain"
@@ -19,6 +20,7 @@ function Children({ path, at, depth, opened, toggle, selected }) {
   const { error, isComplete } = answer;
   const names = new Map(answer.rows.map((row) => [row.path, row.value]));
   const rows = hasVms ? answer.rows.filter((row) => row.path.split('/').length === 4) : answer.rows;
+  rows.sort((a, b) => byNumbers.compare(a.path, b.path));
   if (rows.length === 0) {
     return html`<li class="empty" style=${{ paddingLeft: `${depth * 16}px` }}><${Said} error=${error} isComplete=${isComplete}
       nothing=${error ? `${path} was not there.` : 'no nodes'} /></li>`;
@@ -60,8 +62,8 @@ function Node({ path, at, route }) {
       ${last?.seq && html`<a class="before" href=${to('tree', { path, at: last.seq - 1 })}>◂ Before the last change</a>`}
       ${at && html`<a href=${to('tree', { path })}>As it is now</a>`}
     </p>
-    ${at && node && html`<p>To bring back what was here then, run on the host
-      <code>vxs restore ${path} --at ${at}</code></p>`}
+    ${at && node && last?.seq && html`<p>To bring back what was here then, run on the host
+      <code>vxs restore ${path} --at ${last.seq}</code></p>`}
     <h3>Who changed it, or nodes below it</h3>
     <${Changes} rows=${changes.rows} route=${route} />
     ${changes.rows.length === 0 && html`<${Said} error=${changes.error} isComplete=${changes.isComplete} nothing="Nobody, as far as history goes back." />`}

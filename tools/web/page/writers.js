@@ -13,8 +13,9 @@ const Choice = ({ name, choices, route }) => html`<nav>
 
 /// A VM that never stops costs its host. A toolstack that writes as much has made a VM.
 const isNoisy = (row) => row.most_per_second >= 10 && /^dom\d+$|\/\d+$/.test(row.who);
-/// "web1/7" is a VM, and "xl[812]" a process.
-const changesOf = (who) => to('log', { by: /\[(\d+)\]$/.exec(who)?.[1] ?? who });
+/// "web1/7" and "kernel dom0" are VMs, and "xl[812]" is a process. The daemon is neither.
+const changesOf = ({ who, path }) =>
+  to('log', who === 'daemon' ? { path } : { by: /\[(\d+)\]$/.exec(who)?.[1] ?? who.replace(/^kernel /, '') });
 
 export function Writers({ route }) {
   const { since = '', by = '' } = route.fields;
@@ -31,7 +32,7 @@ export function Writers({ route }) {
       <thead><tr><th>${isByPath ? 'Path' : 'Who'}</th><th class="number">Changes</th><th class="number">Peak per second</th>
         <th>${isByPath ? 'Mostly by' : 'Mostly'}</th></tr></thead>
       <tbody>${rows.map((row) => html`<tr key=${row.who + row.path}>
-        <td><a data-row href=${isByPath ? to('tree', { path: row.path }) : changesOf(row.who)}>${isByPath ? row.path : row.who}</a></td>
+        <td><a data-row href=${isByPath ? to('tree', { path: row.path }) : changesOf(row)}>${isByPath ? row.path : row.who}</a></td>
         <td class="number"><i class="share" style=${{ width: `${(45 * row.changes) / most}%` }} />${row.changes}</td>
         <td class=${`number ${isNoisy(row) ? 'much' : ''}`}>${row.most_per_second}</td>
         <td>${isByPath ? row.who : html`<a href=${to('tree', { path: row.path })}>${row.path}</a>`}</td>
