@@ -49,7 +49,9 @@ tl::expected<AreaFile, std::string> AreaFile::adopt(process::Descriptor fd) {
 }
 
 tl::expected<AreaFile, std::string> AreaFile::map(process::Descriptor fd, std::uint64_t size) {
-  void* base = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd.get(), 0);
+  // Without MAP_NORESERVE qemu-user asks for memory for all of it.
+  void* base =
+      ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, fd.get(), 0);
   if (base == MAP_FAILED) return failed("mmap", size);
   // A slot is to cost its own small pages, whatever shmem_enabled says.
   (void)::madvise(base, size, MADV_NOHUGEPAGE);
