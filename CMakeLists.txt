@@ -22,7 +22,7 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
 find_program(VXS_CCACHE ccache)
 if(VXS_CCACHE)
-  # The same object from the same source, wherever the checkout lies, also with precompiled headers.
+  # Without these settings ccache keeps nothing that uses a precompiled header.
   set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
     CCACHE_SLOPPINESS=pch_defines,time_macros ${VXS_CCACHE})
 endif()
@@ -39,7 +39,8 @@ add_subdirectory(transactions)
 add_subdirectory(daemon)
 add_subdirectory(replication)
 add_subdirectory(tools)
-vxs_runs_seldom(vxs_diagnosis vxs_migration vxs_supervisor vxs_swap vxs_tool vxs_update vxs_web)
+vxs_runs_seldom(vxs_diagnosis vxs_history_thread vxs_migration vxs_process vxs_supervisor vxs_swap vxs_tool
+  vxs_update vxs_web)
 if(VXS_SANITIZE STREQUAL "" AND NOT VXS_FUZZ)  # their runtimes are shared libraries
   include(VxsStatic)
 endif()
