@@ -87,7 +87,7 @@ TEST_F(StatusTest, WithoutADaemonSaysSoAndShowsTheRest) {
   const Outcome run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1) << run.err;
   EXPECT_THAT(unwrapped(run.out), HasSubstr("! no daemon answers at " + socket_path()));
-  EXPECT_THAT(unwrapped(run.out), HasSubstr("If none runs: systemctl start vxenstored."));
+  EXPECT_THAT(unwrapped(run.out), HasSubstr("If none runs: systemctl start xenstored;"));
   EXPECT_THAT(run.out, HasSubstr("ends with Seq 11, of "));
   const Outcome all = vxs({"status", "--all"});
   EXPECT_THAT(all.out, HasSubstr("  seq:                  11\n"));

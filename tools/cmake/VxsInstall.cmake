@@ -31,5 +31,7 @@ install(DIRECTORY systemd/ DESTINATION lib/systemd/system
   FILES_MATCHING PATTERN "*.service" PATTERN "*.timer")
 install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME vxenstored.conf)
 install(FILES docs/vxenstored.toml.example DESTINATION share/doc/vxenstored/examples)
-install(FILES docs/git-layout.md docs/guarantees.md docs/migration.md docs/replication.md
+install(FILES docs/git-layout.md docs/guarantees.md docs/migration.md docs/replication.md docs/trace.md
   DESTINATION share/doc/vxenstored)
+install(DIRECTORY tools/monitoring DESTINATION share/doc/vxenstored)
+install(FILES tools/wireshark/xenstore.lua DESTINATION lib/${CMAKE_LIBRARY_ARCHITECTURE}/wireshark/plugins)

@@ -11,7 +11,7 @@ groups:
           summary: No vxenstored answers on {{ $labels.instance }}
           description: >-
             No VM can be started, changed or stopped there; those that run go on. See
-            `journalctl -u vxenstored`, and start it if none runs.
+            `journalctl -t xenstored`, and start it if none runs.
 
       - alert: XenstoreWritesRefused
         expr: vxenstored_journal_failing == 1
@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: vxenstored on {{ $labels.instance }} dies again and again
-          description: Clients stay connected and wait meanwhile. See `journalctl -u vxenstored`.
+          description: Clients stay connected and wait meanwhile. See `journalctl -t xenstored`.
 
       - alert: XenstoreRequestKillsDaemon
         expr: vxenstored_killing_requests > 0

@@ -28,7 +28,9 @@ namespace {
 constexpr std::uint64_t kLives = 30;
 constexpr std::uint64_t kCommits = 500;
 constexpr const char* kDaemonsLog =
-    "journalctl --no-pager --output=short-iso --lines=300 --unit='vxenstored*' 2>/dev/null";
+    "journalctl --no-pager --output=short-iso --lines=300 SYSLOG_IDENTIFIER=xenstored + "
+    "_SYSTEMD_UNIT=vxenstored.service _SYSTEMD_UNIT=vxenstored-replicate.service "
+    "_SYSTEMD_UNIT=vxenstored-shared.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
 
 std::string first_line(const std::string& file) {
   std::ifstream stream(file);

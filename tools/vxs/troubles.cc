@@ -22,7 +22,8 @@ class Finder {
       add_urgent(
           survey_.daemon.error() + ".",
           "Whatever asks Xenstore waits or fails until one does; guests go on running. Its log "
-          "says more: journalctl -u vxenstored. If none runs: systemctl start vxenstored.");
+          "says more: journalctl -t xenstored. If none runs: systemctl start xenstored; on Debian: "
+          "systemctl restart xen.");
     } else {
       look_at_journal(*survey_.daemon);
       look_at_history(*survey_.daemon);
@@ -72,7 +73,7 @@ class Finder {
                       space.free / kMib, kept / kMib));
     } else if (state == "failing" || state == "cannot be written") {
       add_urgent(fmt::format("History is not written: {} has an error.", directory),
-                 "The store goes on. The daemon's log names the error: journalctl -u vxenstored.");
+                 "The store goes on. The daemon's log names the error: journalctl -t xenstored.");
     } else if (state.starts_with("ended the daemon")) {
       add_urgent(
           "History is not written: the daemon died of it several times.",
