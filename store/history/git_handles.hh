@@ -21,15 +21,10 @@ struct GitFree {
   }
 };
 
-using GitConfig = std::unique_ptr<git_config, GitFree<git_config_free>>;
-using GitRepository = std::unique_ptr<git_repository, GitFree<git_repository_free>>;
 using GitOdb = std::unique_ptr<git_odb, GitFree<git_odb_free>>;
 using GitOdbObject = std::unique_ptr<git_odb_object, GitFree<git_odb_object_free>>;
 using GitTree = std::unique_ptr<git_tree, GitFree<git_tree_free>>;
 using GitBlob = std::unique_ptr<git_blob, GitFree<git_blob_free>>;
-using GitReference = std::unique_ptr<git_reference, GitFree<git_reference_free>>;
-using GitReferenceIterator =
-    std::unique_ptr<git_reference_iterator, GitFree<git_reference_iterator_free>>;
 
 /// Initialises libgit2 for as long as it lives. Counted by libgit2 itself, so several may exist.
 class GitLibrary {

@@ -318,11 +318,14 @@ HistoryResult<std::string> RepositoryFiles::read_packed_refs() {
 HistoryResult<ObjectId> RepositoryFiles::read_ref(const std::string& name) {
   const std::string loose = path_ + '/' + name;
   std::string text;
-  if (env_.exists(loose)) {
+  bool is_loose = env_.exists(loose);
+  if (is_loose) {
     auto read = env_.read_file(loose);
-    if (!read) return io_failed(read.error());
-    text = *std::move(read);
-  } else {
+    if (!read && read.error().code != ENOENT) return io_failed(read.error());
+    is_loose = read.has_value();  // another process may have removed it just now
+    text = read.value_or("");
+  }
+  if (!is_loose) {
     // Somebody ran `git pack-refs --all`.
     const auto packed = read_packed_refs();
     if (!packed) return tl::unexpected(packed.error());
@@ -345,6 +348,7 @@ HistoryResult<std::vector<std::string>> RepositoryFiles::ref_names(const std::st
     const std::string path = path_ + '/' + prefix + directory;
     if (!env_.exists(path)) continue;
     const auto files = env_.list_directory(path);
+    if (!files && files.error().code == ENOENT) continue;
     if (!files && files.error().code != ENOTDIR) return io_failed(files.error());
     if (!files) {
       if (!directory.ends_with(".lock")) names.push_back(directory);

@@ -1,26 +1,17 @@
 #include "store/history_reader/repository.hh"
 
 #include <fmt/format.h>
-#include <git2/sys/repository.h>
+#include <unistd.h>
 
-#include <algorithm>
+#include <cerrno>
+#include <cstring>
+
+#include "store/history/repository_files.hh"
 
 namespace vxs::store::reader {
 namespace {
 
 const char* type_name(git_object_t type) { return git_object_type2string(type); }
-
-/// With an empty configuration. Null: git_last_message() says why.
-GitRepository open_repository(const std::string& path) {
-  git_libgit2_opts(GIT_OPT_SET_OWNER_VALIDATION, 0);  // a copy may belong to anybody
-  git_repository* opened = nullptr;
-  if (git_repository_open_bare(&opened, path.c_str()) != 0) return nullptr;
-  GitRepository repository(opened);
-  git_config* made = nullptr;
-  if (git_config_new(&made) != 0) return nullptr;
-  const GitConfig empty(made);
-  return git_repository_set_config(opened, made) == 0 ? std::move(repository) : nullptr;
-}
 
 }  // namespace
 
@@ -28,13 +19,14 @@ ReadResult<Repository> Repository::open(const std::string& path) {
   Repository result;
   result.path_ = path;
   result.library_ = std::make_unique<GitLibrary>();
-  result.repository_ = open_repository(path);
-  if (!result.repository_) {
-    return unreadable(
-        fmt::format("cannot open the history repository {}: {}", path, git_last_message()));
+  for (const char* const part : {"/HEAD", "/objects", "/refs"}) {
+    if (::access((path + part).c_str(), R_OK) == 0) continue;
+    const char* const why = std::strerror(errno);
+    return unreadable(fmt::format("cannot open the history repository {}: {}", path, why));
   }
+  // The objects alone, because libgit2 reads the configuration of a repository that it opens.
   git_odb* odb = nullptr;
-  if (git_repository_odb(&odb, result.repository_.get()) != 0) {
+  if (git_odb_open(&odb, (path + "/objects").c_str()) != 0) {
     return unreadable(fmt::format("cannot read the objects of {}: {}", path, git_last_message()));
   }
   result.odb_.reset(odb);
@@ -42,13 +34,13 @@ ReadResult<Repository> Repository::open(const std::string& path) {
 }
 
 ReadResult<ObjectId> Repository::ref(const std::string& name) const {
-  git_oid oid;
-  const int error = git_reference_name_to_id(&oid, repository_.get(), name.c_str());
-  if (error == GIT_ENOTFOUND) return not_found(fmt::format("{} has no {}", path_, name));
-  if (error != 0) {
-    return unreadable(fmt::format("cannot read {} of {}: {}", name, path_, git_last_message()));
-  }
-  return from_git(oid);
+  int is_name = 0;  // somebody may have typed "../"
+  git_reference_name_is_valid(&is_name, name.c_str());
+  const auto id = is_name != 0 ? RepositoryFiles(*env_, path_, false).read_ref(name) : ObjectId{};
+  if (!id)
+    return unreadable(fmt::format("cannot read {} of {}: {}", name, path_, id.error().message));
+  if (id->is_null()) return not_found(fmt::format("{} has no {}", path_, name));
+  return *id;
 }
 
 ReadResult<ObjectId> Repository::main_head() const {
@@ -60,22 +52,15 @@ ReadResult<ObjectId> Repository::main_head() const {
 }
 
 ReadResult<std::vector<GitRefName>> Repository::refs(std::string_view prefix) const {
-  git_reference_iterator* raw = nullptr;
-  if (git_reference_iterator_new(&raw, repository_.get()) != 0) {
-    return unreadable(fmt::format("cannot list the refs of {}: {}", path_, git_last_message()));
+  const auto names = RepositoryFiles(*env_, path_, false).ref_names(std::string(prefix));
+  if (!names) {
+    return unreadable(fmt::format("cannot list the refs of {}: {}", path_, names.error().message));
   }
-  const GitReferenceIterator iterator(raw);
   std::vector<GitRefName> found;
-  git_reference* next = nullptr;
-  while (git_reference_next(&next, iterator.get()) == 0) {
-    const GitReference reference(next);
-    const git_oid* target = git_reference_target(next);
-    std::string name = git_reference_name(next);
-    if (target != nullptr && name.starts_with(prefix)) {
-      found.push_back({std::move(name), from_git(*target)});
-    }
+  for (std::string name : *names) {
+    name.insert(0, prefix);
+    if (const auto target = ref(name)) found.push_back({std::move(name), *target});
   }
-  std::ranges::sort(found, {}, &GitRefName::name);
   return found;
 }
 

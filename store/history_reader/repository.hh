@@ -11,6 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "store/env.hh"
 #include "store/history/git_handles.hh"
 #include "store/history/index_part.hh"
 #include "store/history_reader/error.hh"
@@ -32,7 +33,7 @@ class Repository {
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   /// The commit refs/heads/main points to. Errors: kNotFound (no commit yet), kUnreadable.
   [[nodiscard]] ReadResult<ObjectId> main_head() const;
-  /// All direct refs whose name begins with `prefix`, ordered by name.
+  /// All direct refs whose name begins with `prefix`, ordered by name. It ends with a slash.
   [[nodiscard]] ReadResult<std::vector<GitRefName>> refs(std::string_view prefix) const;
   /// The target of one ref. Errors: kNotFound, kUnreadable.
   [[nodiscard]] ReadResult<ObjectId> ref(const std::string& name) const;
@@ -57,8 +58,8 @@ class Repository {
   Repository() = default;
 
   std::string path_;
-  std::unique_ptr<GitLibrary> library_;  // outlives the handles below
-  GitRepository repository_;
+  std::unique_ptr<Env> env_ = make_posix_env();
+  std::unique_ptr<GitLibrary> library_;  // outlives odb_
   GitOdb odb_;
   std::unique_ptr<Parts> parts_ = std::make_unique<Parts>();
 };
