@@ -1,5 +1,6 @@
 // Traces of a real daemon, read by the real tshark. Each filter in docs/trace.md is tried.
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <filesystem>
@@ -37,7 +38,7 @@ std::string contents(const std::string& file) {
 class Wireshark : public testing::Test {
  protected:
   Wireshark() {
-    const std::string plugins = dir_.path() + "/.local/lib/wireshark/plugins";
+    const std::string plugins = home_.path() + "/.local/lib/wireshark/plugins";
     std::filesystem::create_directories(plugins);
     std::filesystem::copy(kSource + "/tools/wireshark/xenstore.lua", plugins);
     prctl(PR_SET_NAME, "xl");  // what the daemon takes for the name of its client
@@ -50,14 +51,16 @@ class Wireshark : public testing::Test {
 
   /// The lines that tshark prints of the trace.
   [[nodiscard]] Rows tshark(const std::string& arguments) const {
+    // That of Debian 13 loads no personal plugins for root.
+    const std::string user =
+        ::geteuid() == 0 ? "setpriv --reuid nobody --regid nogroup --clear-groups" : "";
+    const std::string script =
+        "cd && cp $0 trace && chmod -R a+rX . && exec " + user + " tshark -2 -r trace " + arguments;
     const ClientResult run =
-        run_client(dir_.path(), {"/bin/sh", "-c", "exec tshark -2 -r $0 " + arguments, trace_},
-                   {"HOME=" + dir_.path()});
+        run_client(dir_.path(), {"/bin/sh", "-c", script, trace_}, {"HOME=" + home_.path()});
     Rows rows;
     std::istringstream lines(run.output);
-    for (std::string line; std::getline(lines, line);) {
-      if (!line.starts_with("Running as user \"root\"")) rows.push_back(line);
-    }
+    for (std::string line; std::getline(lines, line);) rows.push_back(line);
     EXPECT_EQ(run.exit_code, 0) << arguments << "\n" << run.output;
     return rows;
   }
@@ -72,6 +75,7 @@ class Wireshark : public testing::Test {
   }
 
   TempDir dir_{"/dev/shm"};
+  TempDir home_{"/dev/shm"};  ///< of tshark
   std::string trace_ = dir_.path() + "/trace.pcapng";
   FakeMachine machine_;
   VxenstoredProcess daemon_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}};

@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <cstring>
 
-// What an ifstream of libstdc++ opens its file with.
+// What an ifstream of libstdc++ opens its file with: one of these two, by its version.
 extern "C" FILE* fopen64(const char* path, const char* mode) {
   using Open = FILE*(const char*, const char*);
   static auto* const next = reinterpret_cast<Open*>(::dlsym(RTLD_NEXT, "fopen64"));
@@ -15,6 +15,8 @@ extern "C" FILE* fopen64(const char* path, const char* mode) {
   const bool asked = boot != nullptr && std::strcmp(path, "/proc/sys/kernel/random/boot_id") == 0;
   return next(asked ? boot : path, mode);
 }
+
+extern "C" FILE* fopen(const char* path, const char* mode) { return fopen64(path, mode); }
 
 extern "C" int gethostname(char* name, std::size_t size) noexcept {
   using Ask = int(char*, std::size_t);

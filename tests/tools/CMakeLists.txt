@@ -1,7 +1,7 @@
 # vxs and the history reader, on a repository written by the letter of docs/git-layout.md.
 vxs_library(vxs_tools_test_support
   SOURCES layout_repo.cc run_vxs.cc sample_history.cc
-  LINK vxs_history vxs_test_support PkgConfig::libgit2 OpenSSL::Crypto)
+  LINK vxs_history vxs_test_support PkgConfig::libgit2 vxs_hashes)
 
 vxs_test(history_reader_test
   SOURCES blame_test.cc linked_in_test.cc moment_test.cc tree_view_test.cc

@@ -1,5 +1,6 @@
 #include "tests/tools/layout_repo.hh"
 
+#define OPENSSL_SUPPRESS_DEPRECATED  // the other functions need all of OpenSSL, and its libraries
 #include <openssl/sha.h>
 
 #include <algorithm>
@@ -15,7 +16,10 @@ void check(int error, const char* what) {
 
 std::string sha256_hex(const std::string& text) {
   unsigned char digest[SHA256_DIGEST_LENGTH];
-  SHA256(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest);
+  SHA256_CTX context;
+  SHA256_Init(&context);
+  SHA256_Update(&context, text.data(), text.size());
+  SHA256_Final(digest, &context);
   std::string hex;
   for (const unsigned char byte : digest) {
     hex += "0123456789abcdef"[byte >> 4];
