@@ -98,7 +98,8 @@ const questions = {
   'transactions that failed': () => ['conflicts'],
   'who writes most': () => ['top', { limit: 50 }],
   'what is written most': () => ['top', { by: 'path', limit: 100 }],
-  'who wrote most in a time': () => ['top', { since: '-10m', limit: 100 }],
+  // By Seq, because the history ended some minutes ago. It has 50 changes a second.
+  'who wrote most in ten minutes': () => ['top', { since: Math.max(1, newest - 30_000), limit: 100 }],
   'other hosts': () => ['fleet'],
 };
 

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <fmt/format.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -58,6 +59,8 @@ Result listen_at_port(const std::string& address, std::uint16_t port) {
   process::Descriptor socket(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   const int yes = 1;
   ::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
+  // Connections inherit it. Without it the end of each answer waits 40 ms for an acknowledgement.
+  ::setsockopt(socket.get(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
   socklen_t size = sizeof name;
   auto* const bytes = reinterpret_cast<sockaddr*>(&name);
   if (::bind(socket.get(), bytes, size) != 0 || ::listen(socket.get(), SOMAXCONN) != 0 ||
