@@ -66,7 +66,6 @@ before(async () => {
   const { rows } = await ask('lives', { limit: 1 });
   newestVm = rows[0].domid;
   newest = (await ask('log', { vm: `dom${newestVm}`, limit: 1 })).rows[0].seq;
-  browser = await startBrowser();
 });
 after(async () => {
   await browser?.close();
@@ -134,6 +133,7 @@ function noteFirstPicture() {
 }
 
 test('the first picture is there in half a second', async () => {
+  browser = await startBrowser(); // not earlier, because its start takes both processors from the questions
   const times = [];
   const costs = [];
   for (let i = 0; i < (isLong ? 20 : 2); ++i) {

@@ -1,6 +1,6 @@
 // Asks the server. A question is a command of vxs, and its answer are the lines that `vxs --json` prints:
 // vxs(1), JSON, has their keys.
-import { useEffect, useState } from './preact.js';
+import { useEffect, useLayoutEffect, useState } from './preact.js';
 import { withZone } from './time.js';
 
 /// The address that `vxs web` prints ends in #host=xen1&token=…. That is kept for this tab alone.
@@ -155,7 +155,8 @@ export function useAnswer(command, fields = {}, isFixed = false) {
   const question = command === null ? null : addressOf(command, fields);
   const subject = question && addressOf(command, { ...fields, limit: '' });
   const [answer, setAnswer] = useState({ ...nothing, subject });
-  useEffect(() => {
+  // Not useEffect, so that the server works while the browser draws.
+  useLayoutEffect(() => {
     if (command === null) return undefined;
     const stop = new AbortController();
     let isFirst = true;

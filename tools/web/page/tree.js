@@ -4,7 +4,6 @@ import { useAnswer } from './client.js';
 import { html, useEffect, useState } from './preact.js';
 import { go, to } from './route.js';
 
-const byNumbers = new Intl.Collator('en', { numeric: true });
 /// The last part of a path.
 const nameOf = (path) => path.slice(path.lastIndexOf('/') + 1) || '/';
 /// "/", "/local", "/local/domain"
@@ -20,6 +19,7 @@ function Children({ path, at, depth, opened, toggle, selected }) {
   const { error, isComplete } = answer;
   const names = new Map(answer.rows.map((row) => [row.path, row.value]));
   const rows = hasVms ? answer.rows.filter((row) => row.path.split('/').length === 4) : answer.rows;
+  const byNumbers = new Intl.Collator('en', { numeric: true });
   rows.sort((a, b) => byNumbers.compare(a.path, b.path));
   if (rows.length === 0) {
     return html`<li class="empty" style=${{ paddingLeft: `${depth * 16}px` }}><${Said} error=${error} isComplete=${isComplete}
