@@ -101,7 +101,7 @@ class NodeCursor {
   void next() noexcept;
 
  private:
-  void settle() noexcept;
+  void find_node() noexcept;
   const Node* node_ = nullptr;
   const ChildSet* set_ = nullptr;
   const void* leaf_ = nullptr;  ///< large sets: the leaf of the creation order `index_` points into

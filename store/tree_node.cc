@@ -30,7 +30,7 @@ NodeCursor::NodeCursor(const Node& parent) noexcept : set_(parent.children_) {
   if (set_->form == ChildForm::kLarge) {
     leaf_ = order_find(static_cast<const LargeSet*>(set_)->order, 0).leaf;
   }
-  settle();
+  find_node();
 }
 
 void NodeCursor::next() noexcept {
@@ -44,10 +44,10 @@ void NodeCursor::next() noexcept {
       index_ = place.index;
     }
   }
-  settle();
+  find_node();
 }
 
-void NodeCursor::settle() noexcept {
+void NodeCursor::find_node() noexcept {
   node_ = nullptr;
   if (set_->form == ChildForm::kSmall) {
     if (index_ == set_->count) return;

@@ -65,7 +65,7 @@ std::optional<protocol::Error> Branch::refused_now(Limits& limits,
   if (made.empty()) return std::nullopt;
   bool fits = true;
   if (made.front().kind == store::ChangeKind::kRemove) {
-    HashTrail hashes;
+    HashCache hashes;
     work_->walk_from(made.front().path, [&](std::string_view below, const store::Node&) {
       return fits = touch(hashes.of(below), limits);
     });
@@ -341,7 +341,7 @@ void Branch::execute_again(store::PermTable& table, std::span<const BranchLogEnt
     }
     const bool removes = changes_.size() != first_new && operation.kind == OperationKind::kRm;
     if (fits && removes) {
-      HashTrail hashes;
+      HashCache hashes;
       work_->walk_from(operation.path, [&](std::string_view below, const store::Node&) {
         return look(hashes.of(below));
       });

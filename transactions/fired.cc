@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "protocol/path.hh"
-#include "store/path_trail.hh"
+#include "store/path_cache.hh"
 #include "transactions/path_hash.hh"
 
 namespace vxs::transactions {
@@ -35,7 +35,7 @@ constexpr std::size_t kLongSearch = 16;
 /// (E2, E3). A log may name the same long path a thousand times, and none of those that changed.
 void sort_by_touch(std::vector<Named>& named, std::span<const LoggedOperation> log) {
   if (named.size() < 2 || log.empty()) return;
-  HashTrail hashes;
+  HashCache hashes;
   std::vector<std::pair<std::uint64_t, Named*>> places;
   places.reserve(named.size());
   for (Named& one : named) places.emplace_back(hashes.of(one.path).value(), &one);
@@ -90,7 +90,7 @@ void fired_by_transaction(const store::Tree& before, std::span<const store::Chan
   const bool removes = std::any_of(changes.begin(), changes.end(), [](const auto& change) {
     return change.kind == store::ChangeKind::kRemove;
   });
-  store::NodeTrail nodes(before);
+  store::NodeCache nodes(before);
   for (const auto& change : changes) {
     if (change.implicit || protocol::is_special(change.path)) continue;
     const auto [place, fresh] = places.try_emplace(change.path, named.size());

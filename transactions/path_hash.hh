@@ -8,7 +8,7 @@
 #include <functional>
 #include <string_view>
 
-#include "store/path_trail.hh"
+#include "store/path_cache.hh"
 
 namespace vxs::transactions {
 
@@ -52,20 +52,20 @@ class PathHash {
 };
 
 /// Hashes of many paths of one subtree, absolute ones only.
-class HashTrail {
+class HashCache {
  public:
   PathHash of(std::string_view path) {
-    return trail_.follow(path,
+    return cache_.follow(path,
                          [](PathHash above, std::string_view name) { return above.child(name); });
   }
-  /// visit(hash, length of the path) as PathTrail::upwards(), from of()'s last path on.
+  /// visit(hash, length of the path) as PathCache::upwards(), from of()'s last path on.
   template <typename Visit>
   void upwards(const Visit& visit) const {
-    trail_.upwards(visit);
+    cache_.upwards(visit);
   }
 
  private:
-  store::PathTrail<PathHash> trail_{PathHash()};
+  store::PathCache<PathHash> cache_{PathHash()};
 };
 
 }  // namespace vxs::transactions

@@ -98,7 +98,7 @@ void Checkpoints::ended(Seq seq, const store::IoResult<void>& result) {
     return;
   }
   // The open segment cannot be removed, however little room it has left.
-  if (world_.server.waits_for_room() && world_.journal.immediate() &&
+  if (world_.server.waits_for_room() && world_.journal.append_is_durable() &&
       world_.journal.last_seq() == seq) {
     (void)world_.journal.begin_anew();
   }

@@ -78,7 +78,7 @@ void Daemon::resume_connections() {
   VXS_CRASH_POINT("start-events-fired");
   recovered_.events.reset();
   // Clients that watch for the end of a domain are back, and hear of those that ended meanwhile.
-  server_->bury_the_dead();
+  server_->clean_up_dead_domains();
   if (hypervisor_) server_->scan_domains();
   server_->forget_lost_sessions();
   end_pass();

@@ -103,7 +103,7 @@ void Daemon::do_chores() {
 /// Pauses and resumes guests. A timer ends a pause, because housekeeping looks too seldom for it.
 /// Clients on the socket have no limits, so this is for hosts with rings only.
 void Daemon::limit_guests() {
-  server_->settle();
+  server_->apply_pauses();
   const auto next = server_->next_wake_us();
   if (!next || (wake_at_ && *wake_at_ <= *next)) return;
   wake_at_ = next;
@@ -273,7 +273,7 @@ void Daemon::finish_rings() {
     loop_.run_once(true);
     rings_->serve_backlog();
     end_pass();
-    server_->settle();
+    server_->apply_pauses();
   }
 }
 

@@ -62,7 +62,7 @@ void Daemon::prepare_updates() {
       .hypervisor = hypervisor_.get(),
       .rings = rings_.get(),
       .obstacle = [this] { return update_obstacle(); },
-      .settle = [this] { return come_to_rest(); },
+      .come_to_rest = [this] { return come_to_rest(); },
       .meta = [this](Seq seq) { return checkpoints_->meta(seq, true); },
       .empty_tree = [this] { return initial_tree(stats_, perms_, config_.control_domid); }}));
 }
@@ -78,7 +78,7 @@ std::optional<std::string> Daemon::come_to_rest() {
     sockets_->serve_backlog();
     if (rings_) rings_->serve_backlog();
     end_pass();
-    server_->settle();
+    server_->apply_pauses();
   }
   stop_reading();
   finish_rings();

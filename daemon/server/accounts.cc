@@ -153,7 +153,7 @@ void Accounts::say(Account& account, const std::function<std::string()>& sentenc
 
 // --- pausing ---------------------------------------------------------------------
 
-void Accounts::settle(const std::function<void(DomId domid, bool paused)>& pause) {
+void Accounts::apply_pauses(const std::function<void(DomId domid, bool paused)>& pause) {
   if (touched_.empty()) return;
   std::vector<std::shared_ptr<Account>> touched;
   touched.swap(touched_);

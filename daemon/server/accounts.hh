@@ -2,7 +2,7 @@
 // requests are not read for a while (conformance G, E13; docs/architecture.md, "Quotas and
 // fairness").
 //
-// No I/O: settle() tells the caller whom to pause. One thread.
+// No I/O: apply_pauses() tells the caller whom to pause. One thread.
 #pragma once
 
 #include <array>
@@ -57,10 +57,10 @@ class Accounts final : public transactions::NodeLedger {
   void reset_highest();
 
   // --- pausing ---------------------------------------------------------------
-  /// Whether settle() has anything to do. Cheap.
-  [[nodiscard]] bool unsettled() const noexcept { return !touched_.empty(); }
+  /// Whether apply_pauses() has anything to do. Cheap.
+  [[nodiscard]] bool has_pauses_to_apply() const noexcept { return !touched_.empty(); }
   /// Calls `pause` for each guest that is paused or resumed from now on.
-  void settle(const std::function<void(DomId domid, bool paused)>& pause);
+  void apply_pauses(const std::function<void(DomId domid, bool paused)>& pause);
 
   // --- room in the journal -----------------------------------------------------
   /// Whether the journal has room for a guest's record.
@@ -119,7 +119,7 @@ class Accounts final : public transactions::NodeLedger {
   Account* last_ = nullptr;  ///< the one that adjust() used last, because it is often the next
   std::size_t open_count_ = 0;
   std::array<std::uint64_t, config::kQuotaCount> highest_{};
-  std::vector<std::shared_ptr<Account>> touched_;   ///< settle() looks at them
+  std::vector<std::shared_ptr<Account>> touched_;   ///< apply_pauses() looks at them
   std::vector<std::shared_ptr<Account>> indebted_;  ///< they lack credits
 
   bool short_ = false;

@@ -12,8 +12,8 @@
 #include <utility>
 
 #include "daemon/server/account.hh"
-#include "daemon/server/observed.hh"
 #include "daemon/server/outbox.hh"
+#include "daemon/server/read_set.hh"
 #include "daemon/server/transaction_log.hh"
 #include "protocol/error.hh"
 #include "protocol/ids.hh"
@@ -169,7 +169,7 @@ class Connection {
   /// Privileged clients only: how many transactions in a row failed with EAGAIN, and what the last
   /// of them had read.
   unsigned losses = 0;
-  std::shared_ptr<const Observed> observed;
+  std::shared_ptr<const ReadSet> read_set;
 
  private:
   Peer peer_;

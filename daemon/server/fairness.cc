@@ -6,10 +6,10 @@
 namespace vxs::daemon {
 
 void Guards::begin(ConnectionId connection, TxId transaction,
-                   std::shared_ptr<const Observed> observed, std::int64_t now_us) {
+                   std::shared_ptr<const ReadSet> read_set, std::int64_t now_us) {
   guards_.push_back(Guard{.connection = connection,
                           .transaction = transaction,
-                          .observed = std::move(observed),
+                          .read_set = std::move(read_set),
                           .until_us = now_us + kLongestUs});
 }
 
@@ -24,7 +24,7 @@ std::optional<std::int64_t> Guards::wait_for(ConnectionId writer, std::string_vi
   std::erase_if(guards_, [now_us](const Guard& guard) { return guard.until_us <= now_us; });
   std::optional<std::int64_t> until;
   for (const Guard& guard : guards_) {
-    if (guard.connection == writer || !guard.observed->concerned_by(path)) continue;
+    if (guard.connection == writer || !guard.read_set->concerned_by(path)) continue;
     until = std::max(until.value_or(guard.until_us), guard.until_us);
   }
   return until;

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/server/observed.hh"
+#include "daemon/server/read_set.hh"
 #include "protocol/ids.hh"
 
 namespace vxs::daemon {
@@ -24,7 +24,7 @@ class Guards {
   static constexpr unsigned kLosses = 3;
   static constexpr std::int64_t kLongestUs = 50'000;
 
-  void begin(ConnectionId connection, TxId transaction, std::shared_ptr<const Observed> observed,
+  void begin(ConnectionId connection, TxId transaction, std::shared_ptr<const ReadSet> read_set,
              std::int64_t now_us);
   /// Harmless for a transaction that is not guarded.
   void end(ConnectionId connection, TxId transaction);
@@ -39,7 +39,7 @@ class Guards {
   struct Guard {
     ConnectionId connection;
     TxId transaction;
-    std::shared_ptr<const Observed> observed;
+    std::shared_ptr<const ReadSet> read_set;
     std::int64_t until_us;
   };
   std::vector<Guard> guards_;

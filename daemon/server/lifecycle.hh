@@ -104,7 +104,7 @@ class Lifecycle {
   /// Once all connections of before are there, to hear of it, and before the first request: cleans
   /// up after the domains that recover() found gone, and removes the nodes of those that nobody
   /// knows any more, with a line in the log for each.
-  void bury_the_dead();
+  void clean_up_dead_domains();
 
   // --- the Server's side -------------------------------------------------------
   /// The head got a commit. REQUIRES: with Xen; else nobody dies whose nodes are to be found.
@@ -158,7 +158,7 @@ class Lifecycle {
                                          std::size_t most = ~std::size_t{0});
   /// Removes the nodes of owners that neither the state nor know_again() knows, with a line in the
   /// log for each.
-  void bury_strangers();
+  void clean_up_unknown_domains();
   /// The event "@name", or "@name/<domid>" (D18).
   void fire(std::string_view name, std::optional<DomId> domid = {});
 
@@ -185,7 +185,8 @@ class Lifecycle {
   std::int64_t attach_due_us_ = 0;
   logging::RateLimiter limiter_;  ///< of warn()
   bool scan_due_ = false;         ///< what Xen said last was not all carried out
-  bool strangers_due_ = false;    ///< the journal did not take all of bury_strangers()
+  bool unknown_domains_due_ =
+      false;  ///< the journal did not take all of clean_up_unknown_domains()
 };
 
 }  // namespace vxs::daemon

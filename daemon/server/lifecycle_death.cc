@@ -179,16 +179,16 @@ void Lifecycle::clean_up_some() {
   cleans_up_ = !dead_.empty();
 }
 
-void Lifecycle::bury_the_dead() {
+void Lifecycle::clean_up_dead_domains() {
   if (!with_xen()) return;
   for (const DomId domid : dead_) die(domid);
   do {
     clean_up_some();
   } while (cleans_up_);
-  bury_strangers();
+  clean_up_unknown_domains();
 }
 
-void Lifecycle::bury_strangers() {
+void Lifecycle::clean_up_unknown_domains() {
   std::map<DomId, std::uint64_t> strangers;
   for (const auto& [owner, account] : server_.accounts().all()) {
     const bool guest = owner.domid < kDomIdFirstReserved && !domains_.permanent(owner.domid);
@@ -196,10 +196,10 @@ void Lifecycle::bury_strangers() {
     const std::uint64_t count = account->level(config::Quota::kNodes).now;
     if (count != 0) strangers[owner.domid] += count;
   }
-  strangers_due_ = false;
+  unknown_domains_due_ = false;
   for (const auto& [domid, count] : strangers) {
     if (!clean_nodes(domid, "is not known any more")) {
-      strangers_due_ = true;
+      unknown_domains_due_ = true;
       continue;
     }
     server_.observer().warn(
@@ -259,11 +259,11 @@ void Lifecycle::scan_now() {
 }
 
 void Lifecycle::retry() {
-  if (dead_.empty() && unattached_.empty() && !strangers_due_ && !scan_due_) return;
+  if (dead_.empty() && unattached_.empty() && !unknown_domains_due_ && !scan_due_) return;
   if (server_.journal().failing()) return;
   attach_waiting();
   if (!cleans_up_) clean_up_some();
-  if (strangers_due_) bury_strangers();
+  if (unknown_domains_due_) clean_up_unknown_domains();
   if (scan_due_) scan_now();
 }
 

@@ -17,17 +17,17 @@ RecordLog::RecordLog(store::Journal& journal, const transactions::Head& head, Cl
       observer_(observer),
       spare_until_us_(clock.monotonic_us() + spare_us),
       released_(journal.safe_seq()) {
-  if (!journal_.immediate()) versions_.push_back(newest_version());
+  if (!journal_.append_is_durable()) versions_.push_back(newest_version());
 }
 
 Seq RecordLog::next_seq() const noexcept { return journal_.last_seq() + 1; }
 
 Seq RecordLog::released() const noexcept {
-  return journal_.immediate() ? journal_.last_seq() : released_;
+  return journal_.append_is_durable() ? journal_.last_seq() : released_;
 }
 
 Seq RecordLog::awaited() const noexcept {
-  if (journal_.immediate()) return 0;
+  if (journal_.append_is_durable()) return 0;
   return journal_.last_seq() > released_ ? journal_.last_seq() : 0;
 }
 
@@ -77,7 +77,7 @@ bool RecordLog::retry() {
 }
 
 bool RecordLog::flush() {
-  if (journal_.immediate()) return false;
+  if (journal_.append_is_durable()) return false;
   if (const auto flushed = journal_.flush(); !flushed) {
     observer_.records_lost(flushed.error());
     return false;

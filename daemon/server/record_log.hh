@@ -64,7 +64,7 @@ class RecordLog {
   Clock& clock_;
   Observer& observer_;
   std::int64_t spare_until_us_;
-  /// Unless the journal is immediate: the newest that is safe, and those since, as each pass ended.
+  /// Unless each append is durable: the newest that is safe, and those since, as each pass ended.
   std::deque<Version> versions_;
   Seq released_;
   std::uint64_t refused_ = 0;

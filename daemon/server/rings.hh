@@ -39,7 +39,7 @@ class Rings {
 
   enum class Begin : std::uint8_t {
     kFresh,    ///< first INTRODUCE: zero the indices, publish features, answer connection==1 (F2)
-    kResumed,  ///< after a restart of the daemon: goes on where it was, as its slot of the wire
+    kResumed,  ///< after a restart of the daemon: goes on where it was, as its slot of the session
                ///< area says, or where it has none the page; features are only added (A19); unmask,
                ///< notify, look for requests. Begins anew if it was about to
   };

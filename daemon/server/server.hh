@@ -174,7 +174,7 @@ class Server {
   [[nodiscard]] std::vector<std::pair<const Connection*, std::int64_t>> open_transactions() const;
   /// Call it once per pass, after output was written: pauses the rings of guests that have reached
   /// a limit, and resumes those that are below it again. Cheap when nothing changed.
-  void settle();
+  void apply_pauses();
   /// When to call wake() (monotonic). Nothing: no guest waits for a point in time.
   [[nodiscard]] std::optional<std::int64_t> next_wake_us() const noexcept;
   /// Gives guests new credits (E13) and new shares of the journal. The next end_of_pass() carries
@@ -185,10 +185,11 @@ class Server {
   /// whether the journal took them. If not, it is called again when the journal can be written.
   void begin_with(std::function<bool()> records);
   /// At start, once, after begin_with(): see Lifecycle::recover(). Resume the connections next, and
-  /// then call bury_the_dead(), which cleans up after domains that died while no daemon ran.
+  /// then call clean_up_dead_domains(), which cleans up after domains that died while no daemon
+  /// ran.
   void recover(store::SystemState state, std::span<const DomainInfo> now,
                const Lifecycle::AttachOwn& attach_own);
-  void bury_the_dead();
+  void clean_up_dead_domains();
 
   // --- connections that outlive the process (server_resume.cc) ----------------
   struct KeptSession {
@@ -351,7 +352,7 @@ class Server {
   [[nodiscard]] tl::expected<void, protocol::Error> append(const store::StateChange& change,
                                                            Completes completes);
   /// Appends the records in owed_.
-  [[nodiscard]] tl::expected<void, protocol::Error> record_owed();
+  [[nodiscard]] tl::expected<void, protocol::Error> write_owed_records();
   /// Carries out a change whose record was appended.
   void apply(const store::StateChange& change);
   /// Checks a guest's changes against its quotas. Error: the reply to the guest.

@@ -126,7 +126,7 @@ tl::expected<void, Error> Server::commit_daemon(std::span<const store::Change> c
 
 tl::expected<void, Error> Server::record_state(const store::StateChange& change,
                                                Completes completes) {
-  auto appended = record_owed();
+  auto appended = write_owed_records();
   if (appended) appended = append(change, completes);
   if (appended) apply(change);
   return appended;
@@ -145,7 +145,7 @@ void Server::record_fact(const store::StateChange& change, Completes completes) 
   owed_.push_back(change);
 }
 
-tl::expected<void, Error> Server::record_owed() {
+tl::expected<void, Error> Server::write_owed_records() {
   for (; !owed_.empty(); owed_.pop_front()) {
     const auto* reset = std::get_if<store::ConnectionReset>(&owed_.front());
     const Connection* ring = reset != nullptr ? find_connection(reset->connection) : nullptr;
@@ -217,8 +217,8 @@ Reply Server::start_transaction(Connection& connection) {
     connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kStarted});
   }
   add_branch(connection, std::move(branch));
-  if (connection.losses >= Guards::kLosses && connection.observed) {
-    guards_.begin(connection.id(), id, connection.observed, now);
+  if (connection.losses >= Guards::kLosses && connection.read_set) {
+    guards_.begin(connection.id(), id, connection.read_set, now);
   }
   scratch_ = std::to_string(id);
   scratch_.push_back('\0');
@@ -283,7 +283,7 @@ bool Server::prepare(Connection& connection, const protocol::Header& header,
     }
     // For the last move they wait.
     if (++connection.moves == kMostMoves) {
-      guards_.begin(connection.id(), branch.id(), std::make_shared<const Observed>(branch.log()),
+      guards_.begin(connection.id(), branch.id(), std::make_shared<const ReadSet>(branch.log()),
                     clock_.monotonic_us());
     }
   }
@@ -337,7 +337,7 @@ Reply Server::end_transaction(const Request& request, bool keep) {
       }
       connection.recorded(record.seq);
       connection.losses = 0;
-      connection.observed.reset();
+      connection.read_set.reset();
       if (decision.commit == store::CommitKind::kMerge) ++counters_.merges;
       break;
     }

@@ -86,7 +86,7 @@ void Server::lost(Connection& connection, const transactions::Branch& branch,
   if (connection.caller().privileged) {
     ++connection.losses;
     if (connection.losses >= Guards::kLosses) {
-      connection.observed = std::make_shared<const Observed>(branch.log());
+      connection.read_set = std::make_shared<const ReadSet>(branch.log());
     }
   }
   Account* blocker = accounts_.open_of(conflict.blocking_domid);
@@ -222,9 +222,9 @@ void Server::release_held() {
 
 // --- time ------------------------------------------------------------------------
 
-void Server::settle() {
-  if (!accounts_.unsettled()) return;
-  accounts_.settle([this](DomId domid, bool paused) { rings_.pause(domid, paused); });
+void Server::apply_pauses() {
+  if (!accounts_.has_pauses_to_apply()) return;
+  accounts_.apply_pauses([this](DomId domid, bool paused) { rings_.pause(domid, paused); });
 }
 
 std::optional<std::int64_t> Server::next_wake_us() const noexcept {

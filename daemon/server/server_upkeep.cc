@@ -22,8 +22,8 @@ void Server::recover(store::SystemState state, std::span<const DomainInfo> now,
   end_of_pass();
 }
 
-void Server::bury_the_dead() {
-  lifecycle_.bury_the_dead();
+void Server::clean_up_dead_domains() {
+  lifecycle_.clean_up_dead_domains();
   end_of_pass();
 }
 
@@ -31,13 +31,13 @@ bool Server::tick() {
   if (log_.retry()) {
     // Before Lifecycle::retry(), which appends too.
     record_beginning();
-    (void)record_owed();
+    (void)write_owed_records();
   }
   lifecycle_.retry();
   (void)lifecycle_.build_index();
   look_at_unread_events();
   wake();
-  settle();
+  apply_pauses();
   return move_old_bases();
 }
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "protocol/path.hh"
-#include "store/path_trail.hh"
+#include "store/path_cache.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -23,8 +23,8 @@ const store::PermSet* perms_of(const store::Node* node) noexcept {
 }  // namespace
 
 struct Watches::Commit {
-  store::NodeTrail before;
-  store::NodeTrail after;
+  store::NodeCache before;
+  store::NodeCache after;
   /// Where more than one path is fired: watches that heard of their node's end already.
   std::optional<WatchTrie::Told> told;
 };
@@ -68,7 +68,7 @@ std::string_view Watches::visible_path(const store::Watch& watch, std::string_vi
 std::size_t Watches::fire(std::span<const transactions::Fired> fired, const store::Tree& before,
                           const store::Tree& after, const Emit& emit, std::size_t most) {
   if (size() == 0) return fired.size();
-  Commit commit{.before = store::NodeTrail(before), .after = store::NodeTrail(after), .told = {}};
+  Commit commit{.before = store::NodeCache(before), .after = store::NodeCache(after), .told = {}};
   if (fired.size() > 1) commit.told.emplace();
   told_ = 0;
   std::size_t reported = 0;
@@ -133,7 +133,7 @@ void Watches::fire_node(const transactions::Fired& fired, Commit& commit, const 
     if (found) return *found;
     // A removed node is judged by what it had (D7), in a transaction by nothing else (D13).
     const bool in_transaction = !fired.children_first;
-    store::NodeTrail& tree = fired.removed && !in_transaction ? commit.before : commit.after;
+    store::NodeCache& tree = fired.removed && !in_transaction ? commit.before : commit.after;
     found = {.now = perms_of(tree.find(fired.path)), .before = fired.old_perms.get()};
     if (!fired.removed || !in_transaction) {
       found->parent = perms_of(tree.find(protocol::parent_path(fired.path)));

@@ -289,7 +289,7 @@ void RingServer::serve_backlog() {
     const std::int64_t begun = std::exchange(now, server_->clock().monotonic_us());
     ring.used_us += std::max<std::int64_t>(now - begun, 1);
     ring.is_slow = now - begun >= kPassUs / 2 || (ring.open() && ring.connection->ends_long);
-    if (ring.open()) settle(ring);  // else its own request ended it
+    if (ring.open()) finish_turn(ring);  // else its own request ended it
   }
 }
 
@@ -346,7 +346,7 @@ void RingServer::write(Ring& ring) {
   }
 }
 
-void RingServer::settle(Ring& ring) {
+void RingServer::finish_turn(Ring& ring) {
   const bool wants_turn = may_reconnect(ring) || (may_read(ring) && ring.has_input());
   if (wants_turn) queue(ring);
   const bool unannounced = (may_read(ring) && ring.half_read()) || ring.short_of_room();
@@ -448,7 +448,7 @@ void RingServer::flush() {
     if (found == by_connection_.end()) continue;
     Ring& ring = *found->second;
     write(ring);
-    settle(ring);
+    finish_turn(ring);
   }
   for (Ring* ring : touched_) {
     ring->listed = false;

@@ -134,7 +134,7 @@ class RingServer final : public Rings {
   void read(Ring& ring, std::size_t budget, std::int64_t until_us);
   void write(Ring& ring);
   /// Ends a turn: queues the ring again if it has more requests, else waits for the guest's signal.
-  void settle(Ring& ring);
+  void finish_turn(Ring& ring);
   /// Puts a ring into expected_.
   void expect(Ring& ring);
   void expect_no_more(Ring& ring);

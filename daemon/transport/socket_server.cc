@@ -216,7 +216,7 @@ std::size_t SocketServer::budget() const noexcept {
 void SocketServer::on_readable(Client& client) {
   if (client.queued) return watch_descriptor(client);
   if (may_read(client)) {
-    if (client.pipelines) return take_number(client);
+    if (client.pipelines) return add_to_backlog(client);
     receive(client);
   }
   end_turn(client);
@@ -265,10 +265,10 @@ void SocketServer::queue(Client& client) {
   // flush() queues it when it was released, send() when there is room again.
   if (!client.connection->ready() || !client.session.is_answered()) return;
   if (!has_room(client)) return;
-  take_number(client);
+  add_to_backlog(client);
 }
 
-void SocketServer::take_number(Client& client) {
+void SocketServer::add_to_backlog(Client& client) {
   client.queued = true;
   backlog_.push_back(&client);
 }

@@ -111,7 +111,7 @@ class SocketServer {
   [[nodiscard]] static bool has_request(const Client& client);
   /// Gives it a turn if there is a request that can be served.
   void queue(Client& client);
-  void take_number(Client& client);
+  void add_to_backlog(Client& client);
   void send_last(Client& client);
   [[nodiscard]] static bool is_done(const Client& client);
   void close(Client& client);

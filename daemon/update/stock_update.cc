@@ -123,7 +123,7 @@ std::string StockUpdate::go() {
     return numbers.error().text;
   }
   VXS_CRASH_POINT("swap-held");
-  auto problem = world_.settle();
+  auto problem = world_.come_to_rest();
   VXS_CRASH_POINT("swap-at-rest");
   if (!problem) problem = half_made_domain();
   if (!problem) {

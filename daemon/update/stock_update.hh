@@ -38,7 +38,7 @@ class StockUpdate {
     std::function<std::string()> obstacle;
     /// Answers every request that was read, and waits until the answers are safe. Nothing is read
     /// afterwards. A text: why that failed.
-    std::function<std::optional<std::string>()> settle;
+    std::function<std::optional<std::string>()> come_to_rest;
     /// Of a checkpoint at this Seq.
     std::function<store::CheckpointMeta(Seq)> meta;
     /// An empty store.

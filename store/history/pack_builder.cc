@@ -336,7 +336,7 @@ PackPlace PackBuilder::add(const ObjectId& id, ObjectType type, std::string_view
   }
   entry.crc = crc_of(std::string_view(pack).substr(begin));
   table_.insert(entry);
-  stream_.settle();
+  stream_.spill_if_large();
   return {serial_, entry.offset, entry.depth};
 }
 

@@ -90,7 +90,7 @@ HistoryResult<void> PackMerge::copy_entry(const PackEntry& entry, std::string_vi
     if (!copied) return tl::unexpected(copied.error());
     table_.insert(*copied);
   }
-  out_.settle();
+  out_.spill_if_large();
   return out_.failure() ? io_failed(*out_.failure()) : HistoryResult<void>{};
 }
 

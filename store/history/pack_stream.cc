@@ -53,7 +53,7 @@ IoResult<void> PackStream::spill() {
   return {};
 }
 
-void PackStream::settle() {
+void PackStream::spill_if_large() {
   if (spool_.env == nullptr || tail_.size() < spool_.memory || failure_) return;
   if (auto done = spill(); !done) failure_ = done.error();
 }

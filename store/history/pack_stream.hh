@@ -29,13 +29,13 @@ class PackStream {
   PackStream(PackStream&&) noexcept = default;
   PackStream& operator=(PackStream&&) noexcept = default;
 
-  /// Append the next entry here, whole, then call settle().
+  /// Append the next entry here, whole, then call spill_if_large().
   [[nodiscard]] std::string& tail() noexcept { return tail_; }
   /// Offset of the next byte.
   [[nodiscard]] std::uint64_t size() const noexcept { return tail_at_ + tail_.size(); }
   /// Moves what is too much into the file. A failure is kept for finish(); until then the bytes
   /// stay in memory.
-  void settle();
+  void spill_if_large();
   /// What went wrong with the file; finish() tries again.
   [[nodiscard]] const std::optional<IoError>& failure() const noexcept { return failure_; }
   /// Syncs what is in the file, if finish() would. After an error the stream must be given up.

@@ -29,7 +29,7 @@ void Versioned::replace(std::size_t at, std::size_t size, std::string_view with)
   bytes_.replace(at, size, with);
 }
 
-void Versioned::settle(const ObjectId& id, const PackPlace& place) noexcept {
+void Versioned::note_written(const ObjectId& id, const PackPlace& place) noexcept {
   id_ = id;
   place_ = place;
   written_size_ = prefix_ = suffix_ = bytes_.size();
@@ -37,20 +37,20 @@ void Versioned::settle(const ObjectId& id, const PackPlace& place) noexcept {
 
 void Versioned::load(std::string bytes, const ObjectId& id, const PackPlace& place) {
   bytes_ = std::move(bytes);
-  settle(id, place);
+  note_written(id, place);
 }
 
 bool Versioned::write(ObjectType type, PackBuilder& pack, ObjectHasher& hasher) {
   const ObjectId id = hasher.hash(type, bytes_);
   if (id == id_) {
-    settle(id, place_);
+    note_written(id, place_);
     return false;
   }
   // Both are the whole size as long as nothing was replaced; keep them disjoint.
   const std::size_t limit = std::min<std::size_t>(bytes_.size(), written_size_);
   const std::size_t prefix = std::min(prefix_, limit);
   const DeltaBase base{place_, written_size_, prefix, std::min(suffix_, limit - prefix)};
-  settle(id, pack.add(id, type, bytes_, id_.is_null() ? nullptr : &base));
+  note_written(id, pack.add(id, type, bytes_, id_.is_null() ? nullptr : &base));
   return true;
 }
 

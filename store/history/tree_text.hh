@@ -36,7 +36,7 @@ class Versioned {
   bool write(ObjectType type, PackBuilder& pack, ObjectHasher& hasher);
 
  private:
-  void settle(const ObjectId& id, const PackPlace& place) noexcept;
+  void note_written(const ObjectId& id, const PackPlace& place) noexcept;
 
   std::string bytes_;
   ObjectId id_;  // null: never written

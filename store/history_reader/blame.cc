@@ -93,13 +93,13 @@ class Blamer {
     const std::vector<HistoryCommit> records = unfold(*author);  // newest first
     return diff_trees(TreeView(repository_, parent.tree), TreeView(repository_, head.tree), path_,
                       [&](const NodeChange& change) {
-                        settle(change, records, is_merge ? head.id : ObjectId{});
+                        attribute(change, records, is_merge ? head.id : ObjectId{});
                         return !open_.empty();
                       });
   }
 
-  void settle(const NodeChange& change, const std::vector<HistoryCommit>& records,
-              const ObjectId& merge) {
+  void attribute(const NodeChange& change, const std::vector<HistoryCommit>& records,
+                 const ObjectId& merge) {
     const auto found = open_.find(change.path);
     if (found == open_.end()) return;
     Open& open = found->second;

@@ -15,7 +15,7 @@ class DamagedJournal final : public JournalCore {
   DamagedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, IoError failure)
       : JournalCore(std::move(store), last_seq, /*removes=*/false), failure_(std::move(failure)) {}
 
-  [[nodiscard]] bool immediate() const noexcept override { return true; }
+  [[nodiscard]] bool append_is_durable() const noexcept override { return true; }
   [[nodiscard]] IoResult<void> append(const Record&) override { return tl::unexpected(failure_); }
   [[nodiscard]] IoResult<void> flush() override { return {}; }
   [[nodiscard]] bool failing() const noexcept override { return true; }

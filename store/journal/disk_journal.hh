@@ -26,7 +26,7 @@ class DiskJournal final : public JournalCore {
   /// Writes what was flushed, then stops the thread.
   ~DiskJournal() override;
 
-  [[nodiscard]] bool immediate() const noexcept override { return false; }
+  [[nodiscard]] bool append_is_durable() const noexcept override { return false; }
   [[nodiscard]] IoResult<void> append(const Record& record) override;
   [[nodiscard]] IoResult<void> flush() override;
   [[nodiscard]] bool failing() const noexcept override;

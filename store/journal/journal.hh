@@ -144,15 +144,15 @@ class Journal {
   [[nodiscard]] virtual Seq safe_seq() const noexcept = 0;
   /// True if a record is safe as soon as append() returns (kMemory, and kProcess on a tmpfs). Then
   /// safe_seq() == last_seq() always, and no record can be lost.
-  [[nodiscard]] virtual bool immediate() const noexcept = 0;
+  [[nodiscard]] virtual bool append_is_durable() const noexcept = 0;
   /// kQuorum only: all records up to `seq`, which is not above last_seq(), are kept by a majority
   /// of other machines.
   virtual void quorum_has(Seq /*seq*/) {}
 
-  /// Appends a record, whose seq must be last_seq() + 1. If immediate(), it is safe on return, and
-  /// no system call is needed unless a segment is full. Otherwise it is buffered until flush().
-  /// Error (ENOSPC, also for a full budget, EIO, EROFS, …): nothing was appended, so do not change
-  /// the state.
+  /// Appends a record, whose seq must be last_seq() + 1. If append_is_durable(), it is safe on
+  /// return, and no system call is needed unless a segment is full. Otherwise it is buffered until
+  /// flush(). Error (ENOSPC, also for a full budget, EIO, EROFS, …): nothing was appended, so do
+  /// not change the state.
   [[nodiscard]] virtual IoResult<void> append(const Record& record) = 0;
 
   /// Writes all buffered records, at the end of a pass of the event loop. With kProcess they are

@@ -20,9 +20,12 @@ void publish(char* base, std::uint64_t length) noexcept {
 
 }  // namespace
 
-MappedJournal::MappedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, bool immediate)
-    : JournalCore(std::move(store), last_seq), immediate_(immediate), preparer_(*store_) {
-  if (!immediate_) store_->safe_seq.store(0, std::memory_order_release);
+MappedJournal::MappedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq,
+                             bool append_is_durable)
+    : JournalCore(std::move(store), last_seq),
+      append_is_durable_(append_is_durable),
+      preparer_(*store_) {
+  if (!append_is_durable_) store_->safe_seq.store(0, std::memory_order_release);
 }
 
 MappedJournal::~MappedJournal() { store_->discard(std::move(next_)); }
@@ -89,12 +92,13 @@ IoResult<void> MappedJournal::append(const Record& record) {
   publish(base_, fill_);
   VXS_CRASH_POINT("journal-frame-published");
   count_append(record_seq(record), frame);
-  if (immediate_) store_->safe_seq.store(last_seq(), std::memory_order_release);
+  if (append_is_durable_) store_->safe_seq.store(last_seq(), std::memory_order_release);
   return {};
 }
 
 void MappedJournal::quorum_has(Seq seq) {
-  if (!immediate_ && seq > safe_seq()) store_->safe_seq.store(seq, std::memory_order_release);
+  if (!append_is_durable_ && seq > safe_seq())
+    store_->safe_seq.store(seq, std::memory_order_release);
 }
 
 bool MappedJournal::probe() {

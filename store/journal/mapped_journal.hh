@@ -12,11 +12,11 @@ namespace vxs::store {
 
 class MappedJournal final : public JournalCore {
  public:
-  /// Unless `immediate`, records are safe when quorum_has() says so.
-  MappedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, bool immediate);
+  /// Unless `append_is_durable`, records are safe when quorum_has() says so.
+  MappedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, bool append_is_durable);
   ~MappedJournal() override;
 
-  [[nodiscard]] bool immediate() const noexcept override { return immediate_; }
+  [[nodiscard]] bool append_is_durable() const noexcept override { return append_is_durable_; }
   void quorum_has(Seq seq) override;
   [[nodiscard]] IoResult<void> append(const Record& record) override;
   [[nodiscard]] IoResult<void> flush() override { return {}; }
@@ -33,7 +33,7 @@ class MappedJournal final : public JournalCore {
 
   void collect_prepared();
 
-  const bool immediate_;
+  const bool append_is_durable_;
   SegmentPreparer preparer_;
   std::shared_ptr<Segment> current_;
   std::shared_ptr<Segment> next_;

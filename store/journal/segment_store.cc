@@ -38,7 +38,7 @@ SegmentStore::SegmentStore(Env& env, const JournalOptions& options, SegmentKind 
       next_number_(first_number) {}
 
 SegmentStore::~SegmentStore() {
-  if (burial_.joinable()) burial_.join();
+  if (freeing_.joinable()) freeing_.join();
 }
 
 bool SegmentStore::exceeds_budget(std::size_t frame_bytes) const noexcept {
@@ -203,15 +203,15 @@ void SegmentStore::remove_covered(Seq covered) {
       break;
     }
   }
-  bury(std::move(gone));
+  free_later(std::move(gone));
 }
 
 // Unmapping 16 MiB gives 4096 pages back one by one, about 4 ms: not on the event loop.
-void SegmentStore::bury(std::vector<std::shared_ptr<Segment>> gone) {
+void SegmentStore::free_later(std::vector<std::shared_ptr<Segment>> gone) {
   if (gone.empty() || kind_ != SegmentKind::kMapped) return;
-  if (burial_.joinable()) burial_.join();
+  if (freeing_.joinable()) freeing_.join();
   try {
-    burial_ = std::thread([dead = std::move(gone)]() mutable { dead.clear(); });
+    freeing_ = std::thread([dead = std::move(gone)]() mutable { dead.clear(); });
   } catch (const std::system_error&) {
     return;  // no thread to be had: they went here
   }

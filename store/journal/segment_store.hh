@@ -99,7 +99,7 @@ class SegmentStore {
   [[nodiscard]] IoResult<std::shared_ptr<Segment>> make(std::uint64_t number, std::uint64_t size);
   [[nodiscard]] IoResult<void> make_written(Segment& segment, const std::string& identity);
   [[nodiscard]] bool remove(const Segment& segment);
-  void bury(std::vector<std::shared_ptr<Segment>> gone);
+  void free_later(std::vector<std::shared_ptr<Segment>> gone);
   void forget_bytes(std::uint64_t size) noexcept;
   [[nodiscard]] std::uint64_t budget() const noexcept {
     return budget_.load(std::memory_order_relaxed);
@@ -114,7 +114,7 @@ class SegmentStore {
   std::uint64_t next_number_;
   std::vector<std::shared_ptr<Segment>> segments_;  ///< activated ones, oldest first
   std::atomic<std::uint64_t> bytes_{0};
-  std::thread burial_;  ///< of remove_covered()'s caller
+  std::thread freeing_;  ///< of remove_covered()'s caller
 };
 
 }  // namespace vxs::store

@@ -13,7 +13,7 @@ class WrittenJournal final : public JournalCore {
  public:
   WrittenJournal(std::shared_ptr<SegmentStore> store, Seq last_seq);
 
-  [[nodiscard]] bool immediate() const noexcept override { return false; }
+  [[nodiscard]] bool append_is_durable() const noexcept override { return false; }
   [[nodiscard]] IoResult<void> append(const Record& record) override;
   [[nodiscard]] IoResult<void> flush() override;
   [[nodiscard]] bool failing() const noexcept override { return failure_.code != 0; }

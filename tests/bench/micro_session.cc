@@ -70,7 +70,7 @@ class Host {
     sockets_->serve_backlog();
     server_.end_of_pass();
     sockets_->flush();
-    server_.settle();
+    server_.apply_pauses();
   }
 
   /// One request of each client in one pass.

@@ -20,7 +20,7 @@ class NullJournal final : public store::Journal {
  public:
   [[nodiscard]] Seq last_seq() const noexcept override { return last_; }
   [[nodiscard]] Seq safe_seq() const noexcept override { return last_; }
-  [[nodiscard]] bool immediate() const noexcept override { return true; }
+  [[nodiscard]] bool append_is_durable() const noexcept override { return true; }
   [[nodiscard]] store::IoResult<void> append(const store::Record&) override {
     ++last_;
     return {};

@@ -60,7 +60,7 @@ class KeptDamage : public testing::Test {
     change(RawArea(fd.get()));
   }
   [[nodiscard]] process::Descriptor area() const {
-    const std::string file = support::wire_area_of(supervised_.pid());
+    const std::string file = support::session_area_of(supervised_.pid());
     return process::Descriptor(::open(file.c_str(), O_RDWR | O_CLOEXEC));
   }
   /// The slot of the client that came last.

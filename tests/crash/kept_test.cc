@@ -118,7 +118,7 @@ TEST_P(Kept, Bug_ABurstThatWasReadHoldsNoMemory) {
   WireClient other = client();
   const auto area_kib = [&] {
     struct stat status {};
-    EXPECT_EQ(::stat(support::wire_area_of(supervised_.pid()).c_str(), &status), 0);
+    EXPECT_EQ(::stat(support::session_area_of(supervised_.pid()).c_str(), &status), 0);
     return status.st_blocks / 2;
   };
   ASSERT_EQ(lazy.call(support::kWatch, zstrings({"/w", "token"})).error(), "");

@@ -25,7 +25,7 @@ using vxs::test::status_number;
 using vxs::test::kept::Held;
 using vxs::test::kept::held_by;
 using vxs::test::kept::kMostOfPacks;
-using vxs::test::kept::wire_area_kb;
+using vxs::test::kept::session_area_kb;
 
 struct Options {
   unsigned restarts = 1000;
@@ -46,7 +46,7 @@ constexpr std::int64_t kSessionAreaSlackKb = 64;
 
 struct Sample {
   Held supervisor, daemon;
-  std::int64_t wire_area_kb = 0;
+  std::int64_t session_area_kb = 0;
   std::uint64_t segments = 0;
 };
 
@@ -105,7 +105,7 @@ class Stage {
     if (!supervisor || !daemon_held) throw std::runtime_error("a process is missing");
     sample.supervisor = *supervisor;
     sample.daemon = *daemon_held;
-    sample.wire_area_kb = wire_area_kb(process_.pid());
+    sample.session_area_kb = session_area_kb(process_.pid());
     for (const auto& entry : std::filesystem::directory_iterator(process_.journal_dir())) {
       if (entry.path().filename().string().starts_with("segment")) ++sample.segments;
     }
@@ -139,7 +139,7 @@ void print(unsigned restarts, const Sample& sample) {
   };
   std::printf("after %u restarts: supervisor %s; daemon %s; session area %lld KB; %llu segments\n",
               restarts, held(sample.supervisor).c_str(), held(sample.daemon).c_str(),
-              static_cast<long long>(sample.wire_area_kb),
+              static_cast<long long>(sample.session_area_kb),
               static_cast<unsigned long long>(sample.segments));
   (void)std::fflush(stdout);
 }
@@ -174,7 +174,7 @@ int compare(Stage& stage, const Options& options) {
   }
   bool any = grew("supervisor", first.supervisor, last.supervisor, kSupervisorSlack);
   any |= grew("daemon", first.daemon, last.daemon, kDaemonSlack);
-  if (last.wire_area_kb > first.wire_area_kb + kSessionAreaSlackKb) {
+  if (last.session_area_kb > first.session_area_kb + kSessionAreaSlackKb) {
     any = true;
     std::printf("GREW: the session area\n");
   }

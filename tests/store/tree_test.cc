@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "store/child_name.hh"
-#include "store/path_trail.hh"
+#include "store/path_cache.hh"
 #include "tree_model.hh"
 
 namespace vxs::store::test {
@@ -47,7 +47,7 @@ TEST_F(TreeTest, C7_BeginsWithTheRootAndTwoHiddenSpecialNodes) {
   EXPECT_EQ(tree_.root().find_child("@releaseDomain"), nullptr);
 }
 
-TEST_F(TreeTest, ATrailFindsWhatFindDoesWhateverWasAskedBefore) {
+TEST_F(TreeTest, ACacheFindsWhatFindDoesWhateverWasAskedBefore) {
   for (const auto* path : {"/a", "/a/b", "/a/b/c", "/a/bc", "/ab", "/ab/b"}) {
     ASSERT_TRUE(create(path));
   }
@@ -56,10 +56,10 @@ TEST_F(TreeTest, ATrailFindsWhatFindDoesWhateverWasAskedBefore) {
                                                     "/b/b",  "/ab/b/c", "/a/b/c/d/e", "/a/b/d"};
   for (const auto first : kPaths) {
     for (const auto second : kPaths) {
-      NodeTrail trail(tree_);
-      for (int i = 0; i < 3; ++i) EXPECT_EQ(trail.find(first), tree_.find(first)) << first;
-      EXPECT_EQ(trail.find(second), tree_.find(second)) << second << " after " << first;
-      EXPECT_EQ(trail.find(first), tree_.find(first)) << first << " after " << second;
+      NodeCache cache(tree_);
+      for (int i = 0; i < 3; ++i) EXPECT_EQ(cache.find(first), tree_.find(first)) << first;
+      EXPECT_EQ(cache.find(second), tree_.find(second)) << second << " after " << first;
+      EXPECT_EQ(cache.find(first), tree_.find(first)) << first << " after " << second;
     }
   }
 }

@@ -48,7 +48,7 @@ bool is_dead(pid_t pid) {
 
 }  // namespace
 
-std::string wire_area_of(pid_t supervisor) {
+std::string session_area_of(pid_t supervisor) {
   std::error_code error;
   for (std::filesystem::directory_iterator at("/proc/" + std::to_string(supervisor) + "/fd", error),
        end;

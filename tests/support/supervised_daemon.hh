@@ -11,7 +11,7 @@
 namespace vxs::support {
 
 // The file of the session area that a supervisor keeps, below /proc; empty: it keeps none.
-std::string wire_area_of(pid_t supervisor);
+std::string session_area_of(pid_t supervisor);
 
 // Its pid() is the supervisor's.
 class SupervisedDaemon : public VxenstoredProcess {

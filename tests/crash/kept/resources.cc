@@ -68,9 +68,9 @@ bool sleeps(pid_t pid, const std::string& thread) {
   return false;
 }
 
-std::int64_t wire_area_kb(pid_t supervisor) {
+std::int64_t session_area_kb(pid_t supervisor) {
   struct stat status {};
-  const std::string file = support::wire_area_of(supervisor);
+  const std::string file = support::session_area_of(supervisor);
   return stat(file.c_str(), &status) == 0 ? status.st_blocks / 2 : 0;
 }
 

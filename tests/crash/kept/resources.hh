@@ -30,7 +30,7 @@ std::size_t files_of(pid_t pid, const std::string& part);
 bool sleeps(pid_t pid, const std::string& thread);
 
 // What the session area takes that a supervisor keeps; 0 without one.
-std::int64_t wire_area_kb(pid_t supervisor);
+std::int64_t session_area_kb(pid_t supervisor);
 
 // From /proc; nothing if there is no such process.
 std::optional<Held> held_by(pid_t pid);

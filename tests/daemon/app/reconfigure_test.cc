@@ -156,10 +156,10 @@ TEST_F(Reconfigure, QuotasThatTheJournalDoesNotTakeAreTakenTheNextTime) {
 TEST_F(Reconfigure, AGuestThatRestsGoesOnWhenItsLimitAllows) {
   take("[quota]\noutstanding = 1\n");
   begin(guest, wire::kRead, zstrings({"none"}));
-  server.settle();
+  server.apply_pauses();
   EXPECT_TRUE(rings.paused[5]);
   take("[quota]\noutstanding = 2\n");
-  server.settle();
+  server.apply_pauses();
   EXPECT_FALSE(rings.paused[5]);
 }
 

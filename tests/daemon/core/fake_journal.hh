@@ -42,7 +42,7 @@ class FakeJournal final : public store::Journal {
     if (safe_after_next_look) safe_ = last_;
     return seen;
   }
-  bool immediate() const noexcept override { return mode_ == Mode::kImmediate; }
+  bool append_is_durable() const noexcept override { return mode_ == Mode::kImmediate; }
   store::IoResult<void> append(const store::Record& record) override {
     if (append_errno != 0 || store::record_seq(record) != last_ + 1) {
       failing_ = true;
@@ -56,7 +56,7 @@ class FakeJournal final : public store::Journal {
     ++last_;
     kinds.push_back(record.index());
     requests.push_back(request_of(record));
-    if (immediate()) safe_ = last_;
+    if (append_is_durable()) safe_ = last_;
     return {};
   }
   store::IoResult<void> flush() override {

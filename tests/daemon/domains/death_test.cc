@@ -305,7 +305,7 @@ TEST_F(Death, Bug_NodesOfDomainsNobodyRemembersGoOnceTheJournalTakesIt) {
   rings.rings.clear();
   journal.append_errno = ENOSPC;
   server().recover({}, hypervisor.list(), [this] { return attach_own(); });
-  server().bury_the_dead();
+  server().clean_up_dead_domains();
   dom0 = &socket();
   EXPECT_EQ(read(*dom0, "/mine"), "v");
   mend();

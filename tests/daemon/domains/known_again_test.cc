@@ -29,7 +29,7 @@ class KnownAgain : public LifeTest {
                                     journal.last_seq());
     rings.rings.clear();
     server().recover({}, hypervisor.list(), [this] { return attach_own(); });
-    server().bury_the_dead();
+    server().clean_up_dead_domains();
     dom0 = &socket();
   }
   std::string device(DomId domid) {

@@ -53,13 +53,13 @@ class Restart : public LifeTest {
     auto opened = store::open_journal(*env_, where, perms, tree, report_, [] {});
     ASSERT_TRUE(opened.has_value()) << opened.error().message;
     real_ = std::move(*opened);
-    ASSERT_TRUE(real_->immediate());
+    ASSERT_TRUE(real_->append_is_durable());
     options.first_connection = report_.last_connection + 1;
     run = std::make_unique<CoreRun>(*real_, &hypervisor, rings, perms, stats, std::move(tree),
                                     real_->last_seq(), options);
     replayed_ = report_.system;
     server().recover(report_.system, hypervisor.list(), [this] { return attach_own(); });
-    server().bury_the_dead();
+    server().clean_up_dead_domains();
     dom0 = &socket();
   }
   daemon::Connection& ring(DomId domid) { return *rings.rings.at(domid).connection; }
@@ -407,7 +407,7 @@ TEST_F(Restart, NodesOfDomainsNobodyRemembersGo) {
       std::make_unique<CoreRun>(*real_, &hypervisor, rings, perms, stats, tree, real_->last_seq());
   rings.rings.clear();
   server().recover({}, hypervisor.list(), [this] { return attach_own(); });
-  server().bury_the_dead();
+  server().clean_up_dead_domains();
   dom0 = &socket();
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
 }

@@ -24,7 +24,7 @@ class AccountsTest : public testing::Test {
 
   std::vector<std::string> settled() {
     std::vector<std::string> said;
-    accounts.settle([&](DomId domid, bool paused) {
+    accounts.apply_pauses([&](DomId domid, bool paused) {
       said.push_back((paused ? "pause " : "resume ") + std::to_string(domid));
     });
     return said;

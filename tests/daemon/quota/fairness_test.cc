@@ -31,13 +31,13 @@ TEST_F(Fairness, Outstanding_G5_TwentyUnreadEventsOfAnotherRingStopTheWriter) {
   }
   EXPECT_FALSE(guest.ready());
   EXPECT_EQ(level(guest, Quota::kOutstanding).now, 20U);
-  server.settle();
+  server.apply_pauses();
   EXPECT_TRUE(rings.paused[5]);
   EXPECT_FALSE(rings.paused.contains(6));
   EXPECT_EQ(write(dom0, "/shared/dom0", ""), "OK");  // never stopped
   const auto first = protocol::decode_frame(stuck.outbox.sendable());
   stuck.outbox.sent(first.consumed);  // one is read
-  server.settle();
+  server.apply_pauses();
   EXPECT_FALSE(rings.paused[5]);
   EXPECT_TRUE(guest.ready());
   check();
@@ -170,10 +170,10 @@ TEST_F(Fairness, Outstanding_G5_UnreadRepliesCountAndTheLimitIsTheDomainsOwn) {
   set_quota(5, "outstanding", 3);
   for (int i = 0; i < 3; ++i) begin(guest, wire::kRead, zstrings({"none"}));
   EXPECT_FALSE(guest.ready());
-  server.settle();
+  server.apply_pauses();
   EXPECT_TRUE(rings.paused[5]);
   (void)take(guest);
-  server.settle();
+  server.apply_pauses();
   EXPECT_FALSE(rings.paused[5]);
 }
 
@@ -251,12 +251,12 @@ TEST_F(Fairness, Credits_E13_WritesThatMakeDom0LoseCostOneEach) {
 TEST_F(Fairness, Credits_E13_AtZeroTheRingRestsUntilIncomeReturns) {
   for (Seq seq = 1; seq <= 5; ++seq) guest.account->lose_credit(clock.now_us, seq);
   EXPECT_FALSE(guest.ready());
-  server.settle();
+  server.apply_pauses();
   EXPECT_TRUE(rings.paused[5]);
   ASSERT_TRUE(server.next_wake_us().has_value());
   clock.now_us = *server.next_wake_us();
   server.wake();
-  server.settle();
+  server.apply_pauses();
   EXPECT_FALSE(rings.paused[5]);
   EXPECT_TRUE(guest.ready());
 }
@@ -337,7 +337,7 @@ TEST_F(Fairness, Starvation_J3_Dom0CommitsWithin10TriesAnd1SecondWhile16GuestsHa
     }
     if (const auto due = server.next_wake_us(); due && *due <= clock.now_us) server.wake();
     server.end_of_pass();
-    server.settle();
+    server.apply_pauses();
   };
   int tries = 0;
   std::string answer = "EAGAIN";

@@ -172,10 +172,10 @@ TEST_F(QuotaTest, Memory_G6_AboveTheLimitTheRingRestsUntilItHasRead) {
   begin(guest, wire::kRead, zstrings({"a"}));
   set_quota(5, "memory", 1100);
   EXPECT_FALSE(guest.ready());
-  server.settle();
+  server.apply_pauses();
   EXPECT_TRUE(rings.paused[5]);
   (void)take(guest);
-  server.settle();
+  server.apply_pauses();
   EXPECT_FALSE(rings.paused[5]);
   EXPECT_TRUE(guest.ready());
 }

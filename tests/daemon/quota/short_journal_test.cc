@@ -24,7 +24,7 @@ TEST_F(ShortJournal, AFloodingGuestRestsBeforeTheOthersGetEnospc) {
     ASSERT_LT(journal.journal_bytes, 640'000U);  // two guests: half of what is for them
   }
   EXPECT_GT(written, 45'000U);
-  server.settle();
+  server.apply_pauses();
   EXPECT_FALSE(guest.ready());
   EXPECT_TRUE(write_if_ready(quiet, "quiet", "x"));
   EXPECT_EQ(write(dom0, "/dom0", "x"), "OK");

@@ -176,7 +176,7 @@ TEST_F(ShortJournalRingTest, Bug_ConnectingForEverDoesNotFillTheJournal) {
     page(guest).set_connection(1);
     signal(guest);
     pass();
-    server.settle();
+    server.apply_pauses();
     answered = page(guest).connection() == 0;
   }
   EXPECT_FALSE(answered);

@@ -99,7 +99,7 @@ class DeadlyJournal final : public store::Journal {
       : real_(std::move(real)), death_(death), done_(done) {}
   Seq last_seq() const noexcept override { return real_->last_seq(); }
   Seq safe_seq() const noexcept override { return real_->safe_seq(); }
-  bool immediate() const noexcept override { return real_->immediate(); }
+  bool append_is_durable() const noexcept override { return real_->append_is_durable(); }
   store::IoResult<void> append(const store::Record& record) override {
     death_.call();
     auto appended = real_->append(record);
@@ -209,7 +209,7 @@ class KeptRingTest : public testing::Test {
     xen.drop_unclaimed();
     run->rings.resume();
     run->server.fire_again(replayed);
-    run->server.bury_the_dead();
+    run->server.clean_up_dead_domains();
     run->server.forget_lost_sessions();
     run->server.end_of_pass();
     flush();

@@ -60,7 +60,7 @@ TEST_P(JournalModes, AFreshDirectoryBeginsEmptyAtSeqOne) {
   EXPECT_EQ(w.report.starts, 0U);
   EXPECT_EQ(w.journal->last_seq(), 0U);
   EXPECT_FALSE(w.journal->failing());
-  EXPECT_EQ(w.journal->immediate(),
+  EXPECT_EQ(w.journal->append_is_durable(),
             GetParam().memory_file_system && GetParam().durability != Durability::kQuorum);
 }
 
@@ -96,7 +96,7 @@ TEST_P(JournalModes, ImmediateMeansSafeOnReturnAndOtherwiseOnlyAfterFlush) {
   Workload w(env, options(), 3);
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.commit());
-  if (w.journal->immediate()) {
+  if (w.journal->append_is_durable()) {
     EXPECT_EQ(w.journal->safe_seq(), 1U);
   } else {
     EXPECT_EQ(w.journal->safe_seq(), 0U);

@@ -91,7 +91,7 @@ TEST_P(TailModes, DeliversNothingThatIsNotSafe) {
   EXPECT_EQ(tail->position(), 1U);
   EXPECT_EQ(follower.step(*tail), JournalTail::Next::kEnd);
   ASSERT_TRUE(w.commit());
-  if (!w.journal->immediate()) {
+  if (!w.journal->append_is_durable()) {
     EXPECT_EQ(follower.step(*tail), JournalTail::Next::kEnd);
   }
   ASSERT_TRUE(w.wait_safe());

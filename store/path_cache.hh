@@ -14,10 +14,10 @@
 namespace vxs::store {
 
 template <typename Value>
-class PathTrail {
+class PathCache {
  public:
   /// `top`: the value of "/".
-  explicit PathTrail(Value top) : top_(std::move(top)) {}
+  explicit PathCache(Value top) : top_(std::move(top)) {}
 
   /// The value of an absolute canonical path, made from "/" down by below(value above, name). The
   /// path need not outlive the call.
@@ -66,25 +66,25 @@ class PathTrail {
 };
 
 /// Finds nodes of one version, which outlives it unchanged.
-class NodeTrail {
+class NodeCache {
  public:
-  explicit NodeTrail(const Tree& tree) : tree_(tree), trail_(&tree.root()) {}
+  explicit NodeCache(const Tree& tree) : tree_(tree), cache_(&tree.root()) {}
 
   /// As Tree::find(), for absolute paths only.
   const Node* find(std::string_view path) {
-    // Most are asked for one path and its parent; then a trail does not pay.
+    // Most are asked for one path and its parent; then a cache does not pay.
     if (asked_ < 2) {
       ++asked_;
       return tree_.find(path);
     }
-    return trail_.follow(path, [](const Node* above, std::string_view name) {
+    return cache_.follow(path, [](const Node* above, std::string_view name) {
       return above != nullptr ? above->find_child(name) : nullptr;
     });
   }
 
  private:
   const Tree& tree_;
-  PathTrail<const Node*> trail_;
+  PathCache<const Node*> cache_;
   unsigned asked_ = 0;
 };
 

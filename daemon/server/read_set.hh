@@ -11,9 +11,9 @@
 namespace vxs::daemon {
 
 /// A value. In doubt the answer is that it could.
-class Observed {
+class ReadSet {
  public:
-  explicit Observed(std::span<const transactions::LoggedOperation> log);
+  explicit ReadSet(std::span<const transactions::LoggedOperation> log);
 
   /// Could making, writing, removing or giving other permissions to `path` change an answer?
   [[nodiscard]] bool concerned_by(std::string_view path) const;
