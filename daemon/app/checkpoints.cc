@@ -66,7 +66,7 @@ void Checkpoints::start_if_due() {
 bool Checkpoints::frees_room() const {
   const store::Journal& journal = world_.journal;
   const std::uint64_t budget = world_.config.journal_budget_bytes;
-  const bool is_waited_for = journal.failing() || world_.server.waits_for_room();
+  const bool is_waited_for = journal.failing() || world_.server.admission().waits_for_room();
   if (!is_waited_for && journal.bytes() <= budget / 2) return false;
   // While the journal takes no records there will never be more.
   const bool frees_enough = journal.bytes_since_checkpoint() > kBytes / 8 ||
@@ -98,7 +98,7 @@ void Checkpoints::ended(Seq seq, const store::IoResult<void>& result) {
     return;
   }
   // The open segment cannot be removed, however little room it has left.
-  if (world_.server.waits_for_room() && world_.journal.append_is_durable() &&
+  if (world_.server.admission().waits_for_room() && world_.journal.append_is_durable() &&
       world_.journal.last_seq() == seq) {
     (void)world_.journal.begin_anew();
   }

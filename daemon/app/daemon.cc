@@ -145,7 +145,7 @@ process::StartResult<void> Daemon::recover_domains() {
                    [this] { return rings_->attach_own(config_.store_domid); });
   const auto watching = rings_->watch_domains([this] {
     // The first call comes at once. resume_connections() looks when clients can hear of it.
-    if (sockets_) server_->scan_domains();
+    if (sockets_) server_->lifecycle().scan_now();
   });
   if (!watching) {
     return process::start_error(
@@ -276,7 +276,7 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
   server_ =
       std::make_unique<Server>(options, journal(), clock_, *recovered_.head, domains_, observer_,
                                Xen{.hypervisor = hypervisor_.get(), .rings = rings_.get()});
-  server_->set_long_directories(config_.long_directories);
+  server_->delivery().set_long_directories(config_.long_directories);
   checkpoints_ = std::make_unique<Checkpoints>(
       Checkpoints::World{
           .config = config_,
@@ -353,7 +353,7 @@ void Daemon::start_history() {
   hooks.unpin = [pinned] { pinned->reset(); };
   hooks.durable = [this](Seq seq) {
     journal().history_done(seq);
-    server_->history_reached(seq);
+    server_->accounts().history_reached(seq);
   };
   hooks.say = [](bool error, const std::string& sentence) {
     error ? spdlog::error("{}", sentence) : spdlog::info("{}", sentence);

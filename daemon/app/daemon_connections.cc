@@ -79,7 +79,7 @@ void Daemon::resume_connections() {
   recovered_.events.reset();
   // Clients that watch for the end of a domain are back, and hear of those that ended meanwhile.
   server_->clean_up_dead_domains();
-  if (hypervisor_) server_->scan_domains();
+  if (hypervisor_) server_->lifecycle().scan_now();
   server_->forget_lost_sessions();
   end_pass();
 }

@@ -114,7 +114,7 @@ void Daemon::housekeeping() {
   say_alive();
   if (server_->tick()) pins_.enable_after(kPinsUs);
   if (!journal().failing()) journal_loss_.forget_former();
-  if (history_ && !history_moves()) server_->history_reached(journal().last_seq());
+  if (history_ && !history_moves()) server_->accounts().history_reached(journal().last_seq());
   // Guests may wait for the room that records take until history has them.
   if (history_ && server_->accounts().journal_is_short()) history_->publish_soon();
   checkpoints_->start_if_due();
@@ -251,7 +251,7 @@ std::string Daemon::save_rings() {
 
 /// With --durability disk and quorum the last records may still be on their way.
 bool Daemon::answer_all() {
-  server_->finish_events();
+  server_->delivery().finish_events();
   end_pass();
   const auto until = clock_.monotonic_us() + kSyncPatienceUs;
   while (journal().safe_seq() < journal().last_seq() && !journal().failing() &&

@@ -71,9 +71,9 @@ void Daemon::prepare_updates() {
 std::optional<std::string> Daemon::come_to_rest() {
   const auto until = clock_.monotonic_us() + kBacklogUs;
   sockets_->drain();
-  while (
-      (sockets_->has_backlog() || (rings_ && rings_->has_backlog()) || server_->waits_for_room()) &&
-      clock_.monotonic_us() < until) {
+  while ((sockets_->has_backlog() || (rings_ && rings_->has_backlog()) ||
+          server_->admission().waits_for_room()) &&
+         clock_.monotonic_us() < until) {
     say_alive();
     sockets_->serve_backlog();
     if (rings_) rings_->serve_backlog();

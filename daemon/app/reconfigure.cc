@@ -88,7 +88,7 @@ Taken take_journal_budget(const Reconfigured& daemon, const Config& next) {
     return tl::unexpected(std::string("to make it less needs a restart"));
   }
   daemon.journal.raise_budget(next.journal_budget_bytes);
-  daemon.server.set_journal_budget(next.journal_budget_bytes);
+  daemon.server.accounts().set_journal_budget(next.journal_budget_bytes);
   return {};
 }
 
@@ -176,7 +176,9 @@ std::vector<Setting> settings() {
       simply_set("keep-orphans", &Config::keep_orphans,
                  [](Daemon daemon, bool keep) { daemon.server.lifecycle().keep_orphans(keep); }),
       simply_set("long-directories", &Config::long_directories,
-                 [](Daemon daemon, bool allowed) { daemon.server.set_long_directories(allowed); }),
+                 [](Daemon daemon, bool allowed) {
+                   daemon.server.delivery().set_long_directories(allowed);
+                 }),
       simply_set("log-dir", &Config::log_dir,
                  [](Daemon daemon, const std::string& dir) { daemon.trace.set_log_dir(dir); }),
       needs_restart("history.write", &Config::history),
@@ -193,7 +195,7 @@ std::vector<Setting> settings() {
       at_run_time("trace.control", &Config::trace_control, take_trace_control),
       simply_set("timeout.watch-event", &Config::watch_event_timeout,
                  [](Daemon daemon, std::chrono::microseconds timeout) {
-                   daemon.server.set_watch_event_us(timeout.count());
+                   daemon.server.delivery().set_watch_event_us(timeout.count());
                  }),
       simply_set("timeout.update", &Config::update_timeout,
                  [](Daemon daemon, std::chrono::seconds patience) {

@@ -3,7 +3,8 @@ vxs_library(vxs_watch
   SOURCES watch_trie.cc)
 vxs_library(vxs_core
   SOURCES clock.cc account.cc accounts.cc read_set.cc fairness.cc outbox.cc transaction_log.cc replayed_events.cc connection.cc domains.cc
-    watches.cc server.cc server_commit.cc server_events.cc server_upkeep.cc server_limits.cc server_resume.cc server_room.cc
+    watches.cc admission.cc delivery.cc delivery_events.cc
+    server.cc server_records.cc server_transactions.cc server_upkeep.cc server_resume.cc
     lifecycle.cc lifecycle_death.cc lifecycle_restore.cc
     node_index.cc record_log.cc
     handler_table.cc handlers_store.cc handlers_watch.cc handlers_transaction.cc

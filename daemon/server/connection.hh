@@ -2,6 +2,7 @@
 // not been sent yet. Sockets and rings use the same class.
 #pragma once
 
+#include <cassert>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -17,6 +18,7 @@
 #include "daemon/server/transaction_log.hh"
 #include "protocol/error.hh"
 #include "protocol/ids.hh"
+#include "protocol/path.hh"
 #include "protocol/wire.hh"
 #include "store/record.hh"
 #include "transactions/branch.hh"
@@ -42,9 +44,15 @@ enum Feature : std::uint32_t {
 inline constexpr std::uint32_t kSocketFeatures = 14;
 inline constexpr std::uint32_t kOfferedFeatures = 15;
 
+/// What a request may name.
+enum class Names : std::uint8_t {
+  kOrdinary,    ///< "@name" is EINVAL
+  kSpecialToo,  ///< WATCH, UNWATCH, GET_PERMS, SET_PERMS (C3)
+};
+
 class Connection {
  public:
-  /// Who is at the other end.
+  /// The client at the other end.
   struct Peer {
     ConnectionId id = 0;
     transactions::Caller caller;
@@ -53,6 +61,23 @@ class Connection {
     std::string command;  ///< the peer's command name, from its first request on; any bytes
     std::uint32_t features = kSocketFeatures;
     bool ring = false;  ///< served by Rings, else by SocketServer
+  };
+
+  /// How the connection lives. A socket is never frozen.
+  ///
+  ///   kOpen ──close()──► kClosing ──freeze()──► kFrozen     reopen() leads from each to kOpen
+  ///     └─────────────────freeze()────────────────▲
+  enum class Phase : std::uint8_t {
+    kOpen,
+    kClosing,  ///< the transport sends what is queued, then closes the socket or freezes the ring
+    kFrozen,   ///< a ring that is neither read nor written until it begins anew (A17, A18)
+  };
+  /// What the newest request waits for before it has a reply. This is no Phase, because a request
+  /// goes on waiting when its connection begins to close. Each wait begins and ends in kNothing.
+  enum class Wait : std::uint8_t {
+    kNothing,
+    kAdmission,   ///< it is not carried out yet: Admission holds it
+    kCompletion,  ///< it takes several passes: a live update, or the events of a large transaction
   };
 
   explicit Connection(Peer peer) : peer_(std::move(peer)) {}
@@ -88,13 +113,49 @@ class Connection {
   }
   /// The peer's command name, once it is known.
   void set_command(std::string command) { peer_.command = std::move(command); }
-  /// Says who started the peer (store::Origin::started_by). Called once at most, because who only
-  /// reads makes no record.
+  /// `ask` names the program that started the peer (store::Origin::started_by). origin() calls it.
   void set_starter(std::function<std::string()> ask) { ask_starter_ = std::move(ask); }
+  /// A request's path, made canonical (C1..C5): a view into `raw`, or into `scratch` if it is
+  /// relative. `default_limit`: the longest path of a guest without an account. Errors: kInval.
+  [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
+      std::string_view raw, Names names, std::uint32_t default_limit, std::string& scratch) const {
+    protocol::PathContext context;
+    context.base_domid = caller().domid;
+    context.is_privileged = caller().privileged;
+    context.allow_special = names == Names::kSpecialToo;
+    if (!context.is_privileged) {
+      const auto limit = account ? account->limit(config::Quota::kPathMax) : default_limit;
+      if (limit != 0) context.guest_limit = limit;
+    }
+    auto path = protocol::canonicalize_path(raw, context, scratch);
+    if (path && account) {
+      account->saw(config::Quota::kPathMax, protocol::guest_path_length(*path));
+    } else if (account && raw.size() > context.guest_limit) {
+      account->hit(config::Quota::kPathMax);
+    }
+    return path;
+  }
+
+  [[nodiscard]] bool is_open() const noexcept { return phase_ == Phase::kOpen; }
+  [[nodiscard]] bool is_closing() const noexcept { return phase_ == Phase::kClosing; }
+  [[nodiscard]] bool is_frozen() const noexcept { return phase_ == Phase::kFrozen; }
+  /// These three change only the Phase. Server::freeze() and reset_ring() do the rest.
+  void close() noexcept {
+    if (is_open()) phase_ = Phase::kClosing;
+  }
+  void freeze() noexcept { phase_ = Phase::kFrozen; }
+  void reopen() noexcept { phase_ = Phase::kOpen; }
+
+  [[nodiscard]] Wait waits_for() const noexcept { return wait_; }
+  void wait_for(Wait what) noexcept {
+    assert(wait_ == Wait::kNothing || what == Wait::kNothing);
+    wait_ = what;
+  }
+
   /// True if the next request may be carried out: the reply to the last one may leave, and no quota
   /// makes the client wait (G5, G6, E13).
   [[nodiscard]] bool ready() const noexcept {
-    return !pending && !doomed && !frozen && !held && !parked && !reporting &&
+    return !pending && is_open() && wait_ == Wait::kNothing && !reporting &&
            (account == nullptr || account->blocked() == 0);
   }
   /// Whether the guest may reset its ring now (A20). Each reset makes a record, so a guest that has
@@ -107,25 +168,18 @@ class Connection {
 
   Outbox outbox;
 
-  // --- owned by the Server -------------------------------------------------
+  // --- owned by the Server and its parts -----------------------------------
   /// The number of the newest request, counted from 1 for each connection.
   std::uint64_t ordinal = 0;
   std::map<TxId, std::unique_ptr<transactions::Branch>> branches;
   /// Where open transactions are logged for the next process. nullptr: they end with this one.
   TransactionLog* log = nullptr;
   TxId next_tx = 1;
-  /// Set when the connection must go; the transport closes it. A ring is frozen instead.
-  bool doomed = false;
-  /// A ring that misbehaved: neither read nor written until it is introduced or connected anew
-  /// (A17, A18). Set by Server::freeze(), cleared by Server::reset_ring().
-  bool frozen = false;
-  /// Gets no watch events any more, because its domain is dead or being released (F6).
-  bool deaf = false;
-  /// The last request takes longer, such as a live update. Server::answer_parked() or the next
-  /// process answers it. Until then the connection's next request waits.
-  bool parked = false;
-  /// Its last transaction fired events that are not all queued yet. The next request waits, also if
-  /// the ring begins anew meanwhile.
+  /// False while the domain is being released, and after its death (F6). This is no Phase, because
+  /// it holds in each of them, and a release that fails is taken back.
+  bool gets_events = true;
+  /// The last transaction fired events that are not all queued yet, so the next request waits.
+  /// Unlike a Wait, this goes on when the ring begins anew.
   bool reporting = false;
   /// On the list of connections at which the transport looks at the end of this pass.
   bool dirty = false;
@@ -144,17 +198,15 @@ class Connection {
   // --- quotas and fairness ---------------------------------------------------
   /// Counts what a guest uses, against its quotas. nullptr: the client has no quotas (G1).
   std::shared_ptr<Account> account;
-  /// A request that was read and is not carried out yet: a guest's write that waits for a
-  /// privileged transaction or for room in the journal, or a TRANSACTION_START that waits for a
-  /// live update (H6). The connection's next request waits for it.
+  /// The request that waits, during Wait::kAdmission.
   struct Held {
     protocol::Header header;
     std::string payload;
     std::int64_t until_us = 0;       ///< it waits no longer than this
-    bool start = false;              ///< TRANSACTION_START: waits for Server::hold_starts(false)
+    bool start = false;              ///< TRANSACTION_START: waits for Admission::hold_starts(false)
     std::uint64_t record_bytes = 0;  ///< not 0: waits until the journal has room for them
   };
-  std::optional<Held> held;
+  Held held{};
   /// On the list of connections with unread events that may expire or hold guests up (D15, G5).
   bool expiring = false;
   /// The client left too many events unread, and one more was queued for each of its watches, from
@@ -164,7 +216,7 @@ class Connection {
   [[nodiscard]] bool has_summary() const noexcept {
     return summary && outbox.position() <= *summary && *summary < outbox.end();
   }
-  /// The guest left an event unread for a second. Until it has read all, nobody waits for it.
+  /// The guest left an event unread for a second. No guest waits for it until it has read all.
   bool stuck = false;
   /// Privileged clients only: how many transactions in a row failed with EAGAIN, and what the last
   /// of them had read.
@@ -172,6 +224,8 @@ class Connection {
   std::shared_ptr<const ReadSet> read_set;
 
  private:
+  Phase phase_ = Phase::kOpen;
+  Wait wait_ = Wait::kNothing;
   Peer peer_;
   std::function<std::string()> ask_starter_;
   std::string started_by_;

@@ -74,10 +74,10 @@ Control::Control(Server& server) {
     line("commits", counters.commits);
     line("merges", counters.merges);
     line("conflicts", counters.conflicts);
-    line("events", counters.events);
+    line("events", server.delivery().events());
     line("refused-writes", server.log().refused());
-    line("expired-events", counters.expired_events);
-    line("delayed-writes", counters.delayed_writes);
+    line("expired-events", server.delivery().expired_events());
+    line("delayed-writes", server.admission().delayed_writes());
   });
 }
 

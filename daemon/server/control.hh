@@ -33,7 +33,7 @@ class Control {
     std::string parameters;  ///< for `help`, e.g. "[on|off|+<switch>|-<switch>]"
     std::function<ControlResult(ControlArgs)> run;
     /// In place of `run`, for a command that needs to know the requester or is answered later.
-    /// Returns nothing if it is answered later; the connection is parked until then.
+    /// Returns nothing if it is answered later; the connection's next request waits.
     std::function<std::optional<ControlResult>(Connection&, const protocol::Header&, ControlArgs)>
         run_for{};
   };
@@ -42,7 +42,7 @@ class Control {
 
   void add(std::string name, Command command);
 
-  /// Runs a CONTROL payload. Returns nothing if the requester is parked and answered later. Errors:
+  /// Runs a CONTROL payload. Returns nothing if the requester is answered later. Errors:
   /// kInval for an unknown command or wrong arguments (H1).
   [[nodiscard]] std::optional<ControlResult> run(Connection& requester,
                                                  const protocol::Header& header,

@@ -61,7 +61,7 @@ Reply handle_rm(Server& server, const Request& request) {
   return run_on_path(server, request, OperationKind::kRm);
 }
 Reply handle_directory(Server& server, const Request& request) {
-  const bool whole = server.sends_long_directories(request.connection);
+  const bool whole = server.delivery().sends_long_directories(request.connection);
   return run_on_path(server, request, OperationKind::kDirectory, Names::kOrdinary,
                      whole ? transactions::kWholeDirectory : 0);
 }

@@ -67,10 +67,10 @@ Reply handle_watch(Server& server, const Request& request) {
                                        .relative = raw.front() != '/' && raw.front() != '@'});
   if (!reply.ok) return reply;
   const store::Watch& watch = *find_watch(server, connection, *path, token);
-  server.answer(request, reply);
+  server.delivery().answer(request, reply);
   // The initial event says the path as the client spelled it and asks nobody's permission (B9).
-  server.send_event(connection, watch, Watches::visible_path(watch, watch.path),
-                    server.journal().last_seq());
+  server.delivery().send_event(connection, watch, Watches::visible_path(watch, watch.path),
+                               server.journal().last_seq());
   reply.sent = true;
   return reply;
 }

@@ -118,8 +118,8 @@ Lifecycle::Result<void> Lifecycle::destroy(DomId domid, std::string_view how,
   const Domain& domain = *domains_.find(domid);
   Connection* const connection = connection_of(domain);
   // F6: it does not hear of its own clean-up.
-  const bool was_deaf = connection != nullptr && connection->deaf;
-  if (connection != nullptr) connection->deaf = true;
+  const bool got_events = connection != nullptr && connection->gets_events;
+  if (connection != nullptr) connection->gets_events = false;
   Result<void> done;
   if (const auto cleaned = clean_nodes(domid, how); !cleaned) {
     done = tl::unexpected(cleaned.error());
@@ -133,7 +133,7 @@ Lifecycle::Result<void> Lifecycle::destroy(DomId domid, std::string_view how,
   const store::DomainGone gone{.domid = domid};
   if (done) done = completes_request ? record(gone) : record_step(gone);
   if (!done) {
-    if (connection != nullptr) connection->deaf = was_deaf;
+    if (connection != nullptr) connection->gets_events = got_events;
     return done;
   }
   rings_.detach(domid);
@@ -151,7 +151,7 @@ void Lifecycle::die(DomId domid) {
   rings_.detach(domid);  // a page that stays mapped would keep a zombie
   if (Connection* const connection = connection_of(*domains_.find(domid))) {
     // Even if the journal refuses the rest: nobody reads what is for it.
-    connection->deaf = true;
+    connection->gets_events = false;
     connection->outbox.clear();
   }
   dead_.insert(domid);
@@ -212,7 +212,7 @@ void Lifecycle::clean_up_unknown_domains() {
 void Lifecycle::fire(std::string_view name, std::optional<DomId> domid) {
   const Seq seq = server_.journal().last_seq();
   const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
-    server_.send_event(watcher, watch, path, seq);
+    server_.delivery().send_event(watcher, watch, path, seq);
   };
   server_.watches().fire_special(name, domid, server_.head().tree(), emit);
 }

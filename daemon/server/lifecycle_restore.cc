@@ -174,8 +174,8 @@ void Lifecycle::attach_waiting() {
     // Events say "look again": nobody knows what it missed.
     Connection& connection = *connection_of(*domains_.find(domid));
     for (const store::Watch* watch : domains_.watches_in_order(connection.id())) {
-      server_.send_event(connection, *watch, Watches::visible_path(*watch, watch->path),
-                         server_.journal().last_seq());
+      server_.delivery().send_event(connection, *watch, Watches::visible_path(*watch, watch->path),
+                                    server_.journal().last_seq());
     }
   }
 }

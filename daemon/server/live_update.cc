@@ -110,7 +110,7 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
     return std::move(*refused);
   }
   parked_ = header;
-  requester.parked = true;
+  requester.wait_for(Connection::Wait::kCompletion);
   return std::nullopt;
 }
 
@@ -123,7 +123,7 @@ void LiveUpdate::finish(std::string_view text) {
   std::string& reply = server_.scratch();
   reply.assign(text);
   reply.push_back('\0');
-  server_.answer_parked(*requester, header, reply_data(reply));
+  server_.delivery().complete(*requester, header, reply_data(reply));
 }
 
 void LiveUpdate::connection_ended(ConnectionId connection) {

@@ -55,7 +55,7 @@ class LiveUpdate {
   /// Outlives this object. Without one `-s` is refused.
   void set_host(UpdateHost* host) noexcept { host_ = host; }
 
-  /// A request without the command's name. Nothing: it is parked (Connection::parked), and answered
+  /// A request without the command's name. Nothing: it is parked (Connection::Wait), and answered
   /// later. Errors: kInval for what C calls a syntax error; all else is a text (H4).
   [[nodiscard]] std::optional<ControlResult> run(Connection& requester,
                                                  const protocol::Header& header, ControlArgs args);

@@ -76,18 +76,18 @@ bool RecordLog::retry() {
   return !journal_.failing();
 }
 
-bool RecordLog::flush() {
-  if (journal_.append_is_durable()) return false;
+RecordLog::Flushed RecordLog::flush() {
+  if (journal_.append_is_durable()) return Flushed::kNothingNew;
   if (const auto flushed = journal_.flush(); !flushed) {
     observer_.records_lost(flushed.error());
-    return false;
+    return Flushed::kNothingNew;
   }
   if (versions_.back().record_seq != journal_.last_seq()) versions_.push_back(newest_version());
   const Seq safe = journal_.safe_seq();
   while (versions_.size() > 1 && versions_[1].record_seq <= safe) versions_.pop_front();
   // With quorum the newest safe record may be in the middle of a pass.
   const Seq before = std::exchange(released_, versions_.front().record_seq);
-  return released_ != before;
+  return released_ != before ? Flushed::kMoreIsSafe : Flushed::kNothingNew;
 }
 
 RecordLog::Version RecordLog::newest_version() const {

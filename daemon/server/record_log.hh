@@ -1,4 +1,4 @@
-// The journal as the dispatcher uses it: whether it takes a record, and what is safe
+// The journal as the Server uses it: whether it takes a record, and what is safe
 // (docs/architecture.md, "Journal").
 #pragma once
 
@@ -40,14 +40,16 @@ class RecordLog {
   /// Tries a failing journal again. False: it takes no record.
   [[nodiscard]] bool retry();
 
-  /// End of a pass: hands the journal's thread what was appended. True if released() rose. If the
-  /// journal lost records it tells Observer::records_lost(), and released() rises no more.
-  [[nodiscard]] bool flush();
+  /// Whether released() rose.
+  enum class Flushed : std::uint8_t { kNothingNew, kMoreIsSafe };
+  /// Call it at the end of a pass: hands the journal what was appended. If the journal lost records
+  /// it tells Observer::records_lost(), and released() rises no more.
+  [[nodiscard]] Flushed flush();
   /// Replies and events that depend on records up to this one may leave. Only flush() raises it,
-  /// though a thread makes records safe at any moment: who was found waiting at one look must not
-  /// be forgotten at the next.
+  /// though a thread makes records safe at any moment: the value must not change between two
+  /// looks at a connection that waits.
   [[nodiscard]] Seq released() const noexcept;
-  /// What somebody waits for who is told of the head: the newest record, or 0 if all are safe.
+  /// The record that a reply from the head waits for: the newest one, or 0 if all are safe.
   [[nodiscard]] Seq awaited() const noexcept;
   /// The newest version that is safe: what checkpoints, history and bases of transactions may see.
   [[nodiscard]] Version safe_version() const;

@@ -1,5 +1,6 @@
 // Carries out requests: each gives a reply, and may give watch events and a journal record. All I/O
-// goes through Journal, the time comes from Clock, and no function takes a lock.
+// goes through Journal, the time comes from Clock, and no function takes a lock. server.cc has the
+// way of a request. Admission holds requests that wait, and Delivery queues replies and events.
 //
 // Only the main thread uses it.
 #pragma once
@@ -14,13 +15,13 @@
 #include <string_view>
 #include <vector>
 
-#include "daemon/host/logging/rate_limiter.hh"
 #include "daemon/server/accounts.hh"
+#include "daemon/server/admission.hh"
 #include "daemon/server/clock.hh"
 #include "daemon/server/connection.hh"
 #include "daemon/server/control.hh"
+#include "daemon/server/delivery.hh"
 #include "daemon/server/domains.hh"
-#include "daemon/server/fairness.hh"
 #include "daemon/server/lifecycle.hh"
 #include "daemon/server/live_update.hh"
 #include "daemon/server/observer.hh"
@@ -32,7 +33,6 @@
 #include "protocol/wire.hh"
 #include "store/journal/journal.hh"
 #include "transactions/branch_set.hh"
-#include "transactions/fired.hh"
 #include "transactions/head.hh"
 
 namespace vxs::daemon {
@@ -42,7 +42,7 @@ struct ServerOptions {
   ConnectionId first_connection = 1;
   /// How often a daemon was started with this state, this start included.
   std::uint64_t run = 0;
-  /// A connection with more unread events than this is Connection::behind (A14).
+  /// A connection with more unread events than this gets a Connection::summary (A14).
   std::size_t max_event_bytes = 16U << 20;
   transactions::PinLimits pins = {};
   LifecycleOptions lifecycle = {};
@@ -67,15 +67,6 @@ struct ServerCounters {
   std::uint64_t commits = 0;
   std::uint64_t merges = 0;
   std::uint64_t conflicts = 0;
-  std::uint64_t events = 0;
-  std::uint64_t expired_events = 0;  ///< D15
-  std::uint64_t delayed_writes = 0;  ///< for the sake of a privileged transaction
-};
-
-/// What a request may name.
-enum class Names : std::uint8_t {
-  kOrdinary,    ///< "@name" is EINVAL
-  kSpecialToo,  ///< WATCH, UNWATCH, GET_PERMS, SET_PERMS (C3)
 };
 
 class Server {
@@ -100,11 +91,6 @@ class Server {
   /// connection before. If the connection `ends_long` then, let answers leave first.
   [[nodiscard]] bool prepare(Connection& connection, const protocol::Header& header,
                              std::string_view payload);
-  /// Puts socket connections that got output, were released or doomed since the last call into
-  /// `out`, in place of what was there. Pointers are valid until the connection is removed.
-  void take_dirty(std::vector<Connection*>& out);
-  /// The same for ring connections; one that was frozen since is among them.
-  void take_dirty_rings(std::vector<Connection*>& out);
   /// A17, J10: stops serving a ring whose guest broke the protocol. Drops its watches, transactions
   /// and queued output. The connection is not ready() any more and gets no events, but its domain
   /// stays introduced. Does nothing if it is frozen already. REQUIRES peer().ring. Do not call it
@@ -121,30 +107,11 @@ class Server {
     next_connection_ = std::max(next_connection_, id + 1);
   }
   /// The first transaction id for a ring that stays connected although its session was lost.
-  [[nodiscard]] TxId unused_tx() const noexcept { return first_unused_tx(options_.run); }
+  [[nodiscard]] TxId unused_tx() const noexcept { return unused_tx_; }
   /// The number the next connection gets.
   [[nodiscard]] ConnectionId next_connection_id() const noexcept { return next_connection_; }
 
-  // --- the configuration's side: what may change while it runs ------------------
-  /// Whether the reply to DIRECTORY may be longer than a message, on sockets only (B0.6).
-  void set_long_directories(bool allowed) noexcept { long_directories_ = allowed; }
-  [[nodiscard]] bool sends_long_directories(const Connection& connection) const noexcept {
-    return long_directories_ && !connection.peer().ring;
-  }
-  /// ServerOptions::watch_event_us.
-  void set_watch_event_us(std::int64_t timeout) noexcept { options_.watch_event_us = timeout; }
-  /// History has the records up to `seq`, or guests need not wait until it has them
-  /// (docs/architecture.md, "Quotas and fairness").
-  void history_reached(Seq seq) { accounts_.history_reached(seq); }
-  /// A guest's request waits until a checkpoint frees a part of the journal.
-  [[nodiscard]] bool waits_for_room() const noexcept;
-  /// ServerOptions::journal_budget_bytes.
-  void set_journal_budget(std::uint64_t bytes) noexcept { accounts_.set_journal_budget(bytes); }
-
   // --- the loop's side -------------------------------------------------------
-  /// What Xen says of all domains now, by ascending domid: for a VIRQ_DOM_EXC (F7).
-  void scan_domains(std::span<const DomainInfo> now) { lifecycle_.scan(now); }
-  void scan_domains() { lifecycle_.scan_now(); }
   /// Ends a pass of the loop. Carries out requests that waited and need not wait any longer,
   /// flushes the journal, and releases the replies and events whose records are safe. If the
   /// journal lost records, it calls Observer::records_lost() and releases nothing any more. Returns
@@ -153,12 +120,7 @@ class Server {
   /// True if end_of_pass() did only a part of the work that guests caused, such as the events of a
   /// large transaction or the clean-up after many domains: the loop must not sleep.
   [[nodiscard]] bool has_more_work() const noexcept {
-    return !unreported_.empty() || lifecycle_.cleans_up();
-  }
-  /// Queues all events of transactions. Call it before a checkpoint of the newest state is written,
-  /// because the next process does not fire the events of records that a checkpoint covers.
-  void finish_events() {
-    while (!unreported_.empty()) report_more();
+    return delivery_.has_unreported() || lifecycle_.cleans_up();
   }
   /// Call it every 250 ms or so: moves bases of old transactions, tries a failing journal again,
   /// and looks for unread events. True: call move_old_bases() soon.
@@ -167,9 +129,6 @@ class Server {
   /// memory (BranchSet). Works for a quarter of a millisecond. True if there is more to do: serve
   /// others, then call it again.
   bool move_old_bases();
-  /// H6: while `held`, TRANSACTION_START waits if its connection has no open transaction. After
-  /// hold_starts(false) the next end_of_pass() carries out those that waited.
-  void hold_starts(bool held) noexcept { starts_held_ = held; }
   /// The connections with open transactions, each with the start of its oldest one (monotonic).
   [[nodiscard]] std::vector<std::pair<const Connection*, std::int64_t>> open_transactions() const;
   /// Call it once per pass, after output was written: pauses the rings of guests that have reached
@@ -198,12 +157,12 @@ class Server {
     std::string_view log{};           ///< of open transactions (transactions/branch_log.hh)
     TransactionLog* go_on = nullptr;  ///< where their next requests are logged
   };
-  /// A connection of an earlier process, with its watches and open transactions.
-  /// REQUIRES: after recover() and before the first request; its id is not in use.
+  /// A connection of an earlier process, with its watches and open transactions. Call it after
+  /// recover(). REQUIRES: its id is not in use.
   Connection& resume_connection(Connection::Peer peer, const KeptSession& kept);
   /// For a connection that exists already and has its watches: restores the number of its last
-  /// request, and its open transactions. REQUIRES: the caller's rights are known
-  /// (Connection::set_target()), because the transactions' requests are evaluated again.
+  /// request, and its open transactions. Call Connection::set_target() first, because the
+  /// transactions' requests are evaluated again.
   void resume_session(Connection& connection, const KeptSession& kept);
   /// The request after the last one answered was carried out by the earlier process, which died
   /// before it could answer: answers it, without doing it again.
@@ -227,6 +186,8 @@ class Server {
   [[nodiscard]] transactions::Head& head() noexcept { return head_; }
   [[nodiscard]] const Domains& domains() const noexcept { return domains_; }
   [[nodiscard]] Lifecycle& lifecycle() noexcept { return lifecycle_; }
+  [[nodiscard]] Admission& admission() noexcept { return admission_; }
+  [[nodiscard]] Delivery& delivery() noexcept { return delivery_; }
   [[nodiscard]] Watches& watches() noexcept { return watches_; }
   [[nodiscard]] Clock& clock() noexcept { return clock_; }
   [[nodiscard]] Observer& observer() noexcept { return observer_; }
@@ -245,8 +206,7 @@ class Server {
     return connections_;
   }
 
-  /// A request's path, made canonical for the connection it came from (C1..C5): a view into `raw`,
-  /// or for a relative one into memory that the next call overwrites. Errors: kInval.
+  /// Connection::canonical_path(), in memory that the next call overwrites.
   [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
       const Connection& connection, std::string_view raw, Names names);
   /// Carries out a request on the tree. Inside a transaction (request.branch) its changes go to the
@@ -254,10 +214,6 @@ class Server {
   [[nodiscard]] Reply run(const Request& request, const transactions::Operation& operation);
   [[nodiscard]] Reply start_transaction(Connection& connection);
   [[nodiscard]] Reply end_transaction(const Request& request, bool keep);
-  void add_branch(Connection& connection, std::unique_ptr<transactions::Branch> branch);
-  void drop_branch(Connection& connection, TxId id);
-  /// The same, and the branch; nullptr if there is none.
-  std::unique_ptr<transactions::Branch> take_branch(Connection& connection, TxId id);
   void drop_branches(Connection& connection);
   /// Whether a record completes the request that made it. If the daemon dies before it answers, the
   /// next one answers OK after a kRequest, and carries the request out again after a kStep.
@@ -268,7 +224,7 @@ class Server {
                                                                  Completes completes);
   /// The same for a change that has happened already and cannot be refused, such as a guest's reset
   /// of its ring. If the journal refuses the record, it is appended later, before the next one of
-  /// record_state(). REQUIRES: the strings of `change` are constants, because it may be kept.
+  /// record_state(). `change` may be kept until then, so pass only strings that are constants.
   void record_fact(const store::StateChange& change, Completes completes = Completes::kStep);
   /// A commit of the daemon's own, with its events. Errors: as record_state().
   [[nodiscard]] tl::expected<void, protocol::Error> commit_daemon(
@@ -279,82 +235,13 @@ class Server {
                                                                  std::string_view version,
                                                                  store::HistoryMark history = {});
 
-  /// Queues the reply to a request. If the reply waits for the journal, the connection's next
-  /// request waits too (Connection::pending).
-  void answer(const Request& request, const Reply& reply);
-  void send_reply(Connection& connection, const protocol::Header& request, const Reply& reply);
-  /// Queues the reply to a request that could not be answered at once (Connection::parked).
-  void answer_parked(Connection& connection, const protocol::Header& request, const Reply& reply);
-  /// Log lines that clients can cause again and again. Of each kind one line is written in ten
-  /// seconds, and it says how many were left out.
-  enum class Repeated : std::uint8_t { kNoMemory, kUnread, kNotAccepted, kNoRoom };
-  void warn(Repeated kind, std::string_view sentence);
-  /// Queues an event for a watch. Drops it if it does not fit a message (B9), or if the same event
-  /// is queued already (D14).
-  void send_event(Connection& watcher, const store::Watch& watch, std::string_view path,
-                  Seq required);
-
  private:
-  /// Carries out a request, or lets it wait (Connection::held) if a limit says so.
-  void begin(Connection& connection, const protocol::Header& header, std::string_view payload);
-  void dispatch(Connection& connection, const protocol::Header& header, std::string_view payload);
-  // server_limits.cc
-  void open_account(Connection& connection);
-  bool starts_held_ = false;
-  [[nodiscard]] bool hold_start(Connection& connection, const protocol::Header& header,
-                                std::string_view payload);
-  [[nodiscard]] bool hold(Connection& connection, const protocol::Header& header,
-                          std::string_view payload);
-  [[nodiscard]] std::optional<std::int64_t> has_to_wait(Connection& connection,
-                                                        const protocol::Header& header,
-                                                        std::string_view payload);
-  // server_room.cc
-  [[nodiscard]] bool hold_for_room(Connection& connection, const protocol::Header& header,
-                                   std::string_view payload);
-  [[nodiscard]] bool has_room(const Connection& connection);
-  /// The largest size that the record of a guest's request can have. 0: it makes no record.
-  [[nodiscard]] static std::uint64_t record_bound(const Connection& connection,
-                                                  const protocol::Header& header,
-                                                  std::string_view payload);
-  void release_held();
-  void forget_held(Connection& connection);
-  // server_events.cc
-  void queue_event(Connection& connection, std::string_view token, std::string_view path,
-                   Outbox::EventTerms terms);
-  [[nodiscard]] bool leaves_too_much(const Connection& connection, std::size_t bytes,
-                                     bool by_others) const;
-  /// Queues an event with its own path for each watch of the connection: Connection::summary.
-  void add_summary(Connection& connection, Seq required);
-  void look_at_unread_events();
-  void drop_old_events(Connection& connection, std::int64_t until_us);
-  /// Queues the events for fired_, the paths that the commit `seq` changed. `before`: the tree
-  /// before that commit. `in_portions`: queues as many as one pass may take, and puts the rest into
-  /// unreported_.
-  void fire(Seq seq, const store::Tree& before, bool in_portions);
-  /// The transaction ended, but some of its events are in unreported_. Keeps its branch, which owns
-  /// their paths, and answers END (`header`) after the last event.
-  void report_later(Connection& connection, const protocol::Header& header,
-                    std::unique_ptr<transactions::Branch> branch);
-  /// Queues the next portion of unreported_.
-  void report_more();
-  /// A transaction failed with EAGAIN: takes a credit from the guest that caused it (E13).
-  void lost(Connection& connection, const transactions::Branch& branch,
-            const transactions::Conflict& conflict);
-  /// Charges a guest for a record that took `bytes` of the journal.
-  void charge(Account& payer, const store::Record& record, std::uint64_t bytes);
-  [[nodiscard]] transactions::Answer execute(const Request& request,
-                                             const transactions::Operation& operation);
-
-  /// Appends a record, and charges `payer` for its bytes if it is a guest. Errors: kNospc, kIo if
-  /// the journal refuses it.
-  [[nodiscard]] tl::expected<void, protocol::Error> append(const store::Record& record,
-                                                           const Connection* payer);
-  [[nodiscard]] tl::expected<void, protocol::Error> append(const store::StateChange& change,
-                                                           Completes completes);
-  /// Appends the records in owed_.
-  [[nodiscard]] tl::expected<void, protocol::Error> write_owed_records();
-  /// Carries out a change whose record was appended.
-  void apply(const store::StateChange& change);
+  // server.cc
+  /// Carries out a request that was admitted, and queues its reply.
+  void carry_out(Connection& connection, const protocol::Header& header, std::string_view payload,
+                 Admission::Verdict verdict);
+  /// Carries out the requests that waited and need not wait any longer.
+  void carry_out_held();
   /// Checks a guest's changes against its quotas. Error: the reply to the guest.
   [[nodiscard]] tl::expected<void, protocol::Error> within_limits(
       const Connection& connection, std::span<const store::Change> changes) const;
@@ -364,19 +251,38 @@ class Server {
   /// ends with this commit. Errors: kNospc, kIo if the journal refuses; then nothing changed.
   [[nodiscard]] tl::expected<void, protocol::Error> commit(const store::CommitRecord& record,
                                                            transactions::Branch* branch = nullptr);
-  /// The transport looks at the connection at the end of the pass (take_dirty()).
-  void mark_dirty(Connection& connection);
-  /// Ends a connection for whose output there is no memory.
-  void overflow(Connection& connection);
-  [[nodiscard]] std::vector<Connection*>& dirty_list(const Connection& connection) noexcept;
-  /// What freeze() and reset_ring() have in common.
+  /// Appends a record, and charges `payer` for its bytes if it is a guest. Errors: kNospc, kIo if
+  /// the journal refuses it.
+  [[nodiscard]] tl::expected<void, protocol::Error> append(const store::Record& record,
+                                                           const Connection* payer);
+  void open_account(Connection& connection);
+  /// The common part of freeze() and reset_ring().
   void drop_session(Connection& connection);
-  /// Notes that the connection's output may depend on `required`.
-  void mark_waiting(Connection& connection, Seq required);
-  void record_beginning();
-  void release();
 
-  ServerOptions options_;
+  // server_records.cc
+  [[nodiscard]] tl::expected<void, protocol::Error> append(const store::StateChange& change,
+                                                           Completes completes);
+  /// Appends the records in owed_.
+  [[nodiscard]] tl::expected<void, protocol::Error> write_owed_records();
+  /// Carries out a change whose record was appended.
+  void apply(const store::StateChange& change);
+  /// Charges a guest for a record that took `bytes` of the journal.
+  void charge(Account& payer, const store::Record& record, std::uint64_t bytes);
+
+  // server_transactions.cc
+  [[nodiscard]] transactions::Answer run_in_transaction(const Request& request,
+                                                        const transactions::Operation& operation);
+  void add_branch(Connection& connection, std::unique_ptr<transactions::Branch> branch);
+  void drop_branch(Connection& connection, TxId id);
+  /// The same, and returns the branch; nullptr if there is none.
+  std::unique_ptr<transactions::Branch> take_branch(Connection& connection, TxId id);
+  /// A transaction failed with EAGAIN: takes a credit from the guest that caused it (E13).
+  void note_conflict(Connection& connection, const transactions::Branch& branch,
+                     const transactions::Conflict& conflict);
+
+  // server_upkeep.cc
+  void record_beginning();
+
   Clock& clock_;
   transactions::Head& head_;
   Domains& domains_;
@@ -391,38 +297,13 @@ class Server {
   /// Changes of record_fact() whose records the journal has not taken yet.
   std::deque<store::StateChange> owed_;
   const bool with_xen_;
-  NoRings no_rings_;
   Rings& rings_;
   Lifecycle lifecycle_;
+  Admission admission_;
+  Delivery delivery_;
+  const TxId unused_tx_;
   ConnectionId next_connection_;
-  std::vector<Connection*> dirty_;        ///< sockets with something to send
-  std::vector<Connection*> dirty_rings_;  ///< rings with something to send
-  std::vector<Connection*> waiting_;      ///< Connection::waiting
-  std::vector<Connection*> expiring_;     ///< Connection::expiring
-  std::vector<Connection*> held_;         ///< Connection::held
-  Guards guards_;
-  store::RequestId current_;  ///< the request being dispatched, or none
-  /// The watch events of a guest's transaction that are not queued yet, because one pass queues a
-  /// limited number.
-  struct Unreported {
-    Seq seq;
-    std::vector<transactions::Fired> fired;
-    store::Tree before;
-    store::Tree after;
-    std::size_t reported = 0;                        ///< so many of `fired` are done
-    std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
-    ConnectionId connection = 0;                     ///< waits for the reply to END
-    std::uint64_t ordinal = 0;                       ///< of the END request
-    protocol::Header end{};                          ///< of the END request
-    Cause cause{};
-  };
-  std::deque<Unreported> unreported_;
-  /// While a guest's request is carried out: the request, and its connection.
-  Cause cause_;
-  const Connection* causer_ = nullptr;
-  /// This pass carried out a request that had waited for room in the journal. The next pass tries
-  /// another one.
-  bool room_is_due_ = false;
+  store::RequestId current_;  ///< the request being carried out, or none
   /// The request being carried out gets ENOSPC if it makes a record, because guests' part of the
   /// journal is full.
   bool no_room_ = false;
@@ -431,12 +312,8 @@ class Server {
 
   // Reused by every request; their contents mean nothing between requests.
   std::vector<store::Change> changes_;
-  std::vector<transactions::Fired> fired_;
   std::string scratch_;
   std::string path_scratch_;
-
-  bool long_directories_ = false;
-  logging::RateLimiter limiter_;
 };
 
 }  // namespace vxs::daemon

@@ -48,7 +48,8 @@ void Server::answer_carried_out(Connection& connection, const Header& header,
   if (done.tx_id != 0) drop_branch(connection, done.tx_id);
   const auto type = static_cast<MessageType>(header.type);
   if (type == MessageType::kResetWatches) drop_branches(connection);
-  send_reply(connection, header, done.conflict ? reply_error(Error::kAgain) : reply_data());
+  delivery_.send_reply(connection, header,
+                       done.conflict ? reply_error(Error::kAgain) : reply_data());
   if (type != MessageType::kWatch) return;
   // The event that every new watch begins with (B9).
   const auto strings = protocol::split_strings<3>(payload);
@@ -57,7 +58,7 @@ void Server::answer_carried_out(Connection& connection, const Header& header,
   if (!path) return;
   const auto* watch = domains_.session(connection.id()).watches.find(*path, strings.at[1]);
   if (watch == nullptr) return;
-  send_event(connection, *watch, Watches::visible_path(*watch, watch->path), 0);
+  delivery_.send_event(connection, *watch, Watches::visible_path(*watch, watch->path), 0);
 }
 
 void Server::refuse_poison(Connection& connection, const Header& header, std::string_view payload,
@@ -67,10 +68,10 @@ void Server::refuse_poison(Connection& connection, const Header& header, std::st
       "refusing request {} of {} with EIO and ending the connection: the daemon died {} "
       "times in a row while it carried it out (type {}, {} bytes)",
       connection.ordinal, connection.describe(), deaths, header.type, payload.size()));
-  // Whoever died of keeping it does not try again.
+  // After more deaths the request is not saved, because saving it may be what kills the daemon.
   if (deaths <= 2) observer_.poison(connection, header, payload);
-  send_reply(connection, header, reply_error(Error::kIo));
-  connection.doomed = true;
+  delivery_.send_reply(connection, header, reply_error(Error::kIo));
+  connection.close();
 }
 
 void Server::session_closed(Connection& connection) {
@@ -95,7 +96,7 @@ void Server::forget_lost_sessions() {
 void Server::fire_again(const ReplayedEvents& replayed) {
   for (const auto& event : replayed.events()) {
     const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
-      send_event(watcher, watch, path, 0);
+      delivery_.send_event(watcher, watch, path, 0);
     };
     std::vector<transactions::Fired> fired;
     for (const auto& one : event.paths) fired.push_back(one.fired), fired.back().path = one.path;

@@ -35,11 +35,25 @@ bool Server::tick() {
   }
   lifecycle_.retry();
   (void)lifecycle_.build_index();
-  look_at_unread_events();
+  delivery_.look_at_unread_events();
   wake();
   apply_pauses();
   return move_old_bases();
 }
+
+void Server::apply_pauses() {
+  if (!accounts_.has_pauses_to_apply()) return;
+  accounts_.apply_pauses([this](DomId domid, bool paused) { rings_.pause(domid, paused); });
+}
+
+std::optional<std::int64_t> Server::next_wake_us() const noexcept {
+  const auto held = admission_.next_us();
+  const auto credit = accounts_.next_us();
+  if (held && credit) return std::min(*held, *credit);
+  return held ? held : credit;
+}
+
+void Server::wake() { accounts_.advance(journal().bytes()); }
 
 bool Server::move_old_bases() {
   if (branches_.size() == 0) return false;

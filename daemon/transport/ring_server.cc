@@ -12,7 +12,6 @@
 namespace vxs::daemon {
 namespace {
 
-constexpr std::size_t kMaxUnsent = 256 * 1024;
 /// Turns of a ring that is alone with its backlog; the more are busy, the fewer each gets.
 constexpr std::size_t kMaxBudget = 16;
 /// Rings that have their turn in one pass.
@@ -268,7 +267,7 @@ void RingServer::stop_reading() { stopping_ = true; }
 bool RingServer::unfinished() const {
   return std::any_of(rings_.begin(), rings_.end(), [](const auto& one) {
     const Ring& ring = *one.second;
-    if (ring.connection == nullptr || ring.connection->frozen) return false;
+    if (ring.connection == nullptr || ring.connection->is_frozen()) return false;
     return ring.mid_request() || ring.mid_reply() || !ring.connection->outbox.empty();
   });
 }
@@ -333,7 +332,7 @@ void RingServer::read(Ring& ring, std::size_t budget, std::int64_t until_us) {
 void RingServer::write(Ring& ring) {
   Connection& connection = *ring.connection;
   ring.session->publish(*server_);
-  if (connection.frozen || asks_to_reconnect(ring)) return;
+  if (connection.is_frozen() || asks_to_reconnect(ring)) return;
   const RingOutput output = ring.send(connection.outbox);
   ring.session->output_sent();
   note_touched(ring);
@@ -341,7 +340,7 @@ void RingServer::write(Ring& ring) {
     freeze(ring, {RingError::kIndex, "its reply indices are impossible"});
   } else if (output == RingOutput::kMore) {
     queue(ring);
-  } else if (connection.doomed && connection.outbox.empty()) {
+  } else if (connection.is_closing() && connection.outbox.empty()) {
     freeze(ring, {RingError::kProtocol, "it cannot go on"});
   }
 }
@@ -350,7 +349,7 @@ void RingServer::finish_turn(Ring& ring) {
   const bool wants_turn = may_reconnect(ring) || (may_read(ring) && ring.has_input());
   if (wants_turn) queue(ring);
   const bool unannounced = (may_read(ring) && ring.half_read()) || ring.short_of_room();
-  if (unannounced && !ring.queued && !ring.connection->frozen) expect(ring);
+  if (unannounced && !ring.queued && !ring.connection->is_frozen()) expect(ring);
   if (ring.queued || !ring.masked) return;
   VXS_CRASH_POINT("event-served");
   ring.masked = false;
@@ -442,7 +441,7 @@ std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_
 
 void RingServer::flush() {
   gone_.clear();
-  server_->take_dirty_rings(dirty_);
+  server_->delivery().take_dirty_rings(dirty_);
   for (const Connection* connection : dirty_) {
     const auto found = by_connection_.find(connection);
     if (found == by_connection_.end()) continue;

@@ -92,11 +92,11 @@ void RingServer::resume(Ring& ring) {
   if (session.slot().ring_begun() > recovered_->report.last_seq) {
     // It did begin anew, and the record of that was not safe and is lost. What the slot has came
     // afterwards.
-    connection.frozen = false;
+    if (connection.is_frozen()) connection.reopen();
     server_->record_fact(store::ConnectionReset{.connection = connection.id(), .frozen = false});
     session.slot().set_ring_begun(server_->journal().last_seq());
   }
-  if (connection.frozen) {
+  if (connection.is_frozen()) {
     connection.outbox.clear();
     session.begin_anew(*server_);
   } else {

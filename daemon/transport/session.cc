@@ -11,7 +11,7 @@ namespace {
 
 /// The last request is not carried out yet, or not answered: its reply is in no outbox.
 bool waits(const Connection& connection) noexcept {
-  return connection.held.has_value() || connection.parked;
+  return connection.waits_for() != Connection::Wait::kNothing;
 }
 
 }  // namespace

@@ -17,6 +17,9 @@
 
 namespace vxs::daemon {
 
+/// The transport reads no request of a client that has so many bytes of output unsent.
+inline constexpr std::size_t kMaxUnsent = 256 * 1024;
+
 /// Main thread. Destroying it changes nothing in the slot.
 class Session {
  public:
@@ -74,7 +77,7 @@ class Session {
   Connection* connection_ = nullptr;
   std::uint64_t begun_;            ///< where the input of the last request ends
   std::uint64_t answered_to_ = 0;  ///< where its output ends
-  bool held_ = false;              ///< it has no reply yet (Connection::held, parked)
+  bool held_ = false;              ///< it has no reply yet (Connection::Wait)
   bool settled_ = false;           ///< it was published as answered
 };
 

@@ -15,7 +15,6 @@
 namespace vxs::daemon {
 namespace {
 
-constexpr std::size_t kMaxUnsent = 256 * 1024;
 constexpr std::int64_t kAcceptPauseUs = 100'000;
 /// Requests that are served in one pass to those who send many at once, together. Beyond it each
 /// gets one: who asks one thing at a time waits for a short pass.
@@ -92,10 +91,9 @@ void SocketServer::accept_clients() {
   if (error == EINTR || error == ECONNABORTED || error == EAGAIN) return;
   // Out of sessions, descriptors or memory: those that are connected go on, new ones wait in the
   // queue.
-  server_.warn(
-      Server::Repeated::kNotAccepted,
-      fmt::format("cannot accept a client ({}); {} are connected; trying again every {} ms",
-                  std::strerror(error), clients_.size(), kAcceptPauseUs / 1000));
+  warn(Repeated::kNotAccepted,
+       fmt::format("cannot accept a client ({}); {} are connected; trying again every {} ms",
+                   std::strerror(error), clients_.size(), kAcceptPauseUs / 1000));
   accepting_.disable();
   accept_again_.enable_after(kAcceptPauseUs);
 }
@@ -113,8 +111,8 @@ void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
   }
   SessionSlot* const slot = sessions_.add(peer, number);
   if (slot == nullptr) {
-    server_.warn(
-        Server::Repeated::kNoRoom,
+    warn(
+        Repeated::kNoRoom,
         fmt::format("refusing a client (pid {}): there is no room or memory for one more beside {}",
                     peer.pid, clients_.size()));
     sessions_.refuse(number, std::move(fd));
@@ -195,8 +193,14 @@ void SocketServer::look_up(Client& client) {
   client.session.slot().set_command(client.connection->peer().command);
 }
 
+void SocketServer::warn(Repeated kind, std::string_view sentence) {
+  const auto now = logging::RateLimiter::at(server_.clock().monotonic_us());
+  const auto line = limiter_.line(static_cast<std::uint64_t>(kind), now, sentence);
+  if (line) server_.observer().warn(*line);
+}
+
 bool SocketServer::may_read(const Client& client) const {
-  return !stopping_ && !client.ended && !client.broken && !client.connection->doomed &&
+  return !stopping_ && !client.ended && !client.broken && !client.connection->is_closing() &&
          has_room(client) && !has_request(client) && !client.connection->pending;
 }
 
@@ -337,7 +341,7 @@ void SocketServer::watch_descriptor(Client& client) {
 void SocketServer::flush() {
   closed_.clear();
   pass_left_ = kMaxBudget;
-  server_.take_dirty(dirty_);
+  server_.delivery().take_dirty(dirty_);
   for (Connection* connection : dirty_) {
     const auto found = clients_.find(connection);
     if (found == clients_.end()) continue;
@@ -366,12 +370,12 @@ void SocketServer::send_last(Client& client) {
 
 bool SocketServer::is_done(const Client& client) {
   const Connection& connection = *client.connection;
-  if (client.broken || connection.doomed) return true;
+  if (client.broken || connection.is_closing()) return true;
   return client.ended && !has_request(client) && !connection.pending && connection.outbox.empty();
 }
 
 void SocketServer::close(Client& client) {
-  if (client.broken || client.connection->doomed) send_last(client);
+  if (client.broken || client.connection->is_closing()) send_last(client);
   if (client.queued) std::erase(backlog_, &client);
   client.read.disable();
   client.write.disable();

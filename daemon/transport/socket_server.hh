@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "daemon/host/event_loop.hh"
+#include "daemon/host/logging/rate_limiter.hh"
 #include "daemon/host/process/descriptor.hh"
 #include "daemon/server/server.hh"
 #include "daemon/transport/grant.hh"
@@ -62,6 +63,10 @@ class SocketServer {
   void granted();
 
  private:
+  /// Of each kind of warning one line is written in ten seconds, because clients can repeat them.
+  enum class Repeated : std::uint8_t { kNotAccepted, kNoRoom };
+  void warn(Repeated kind, std::string_view sentence);
+
   struct Client {
     Client(Sessions& sessions, SessionSlot& slot, process::Descriptor socket)
         : fd(std::move(socket)), session(sessions, slot) {}
@@ -135,6 +140,7 @@ class SocketServer {
   bool stopping_ = false;
   bool draining_ = false;
   bool holds_back_ = false;  ///< somebody's output, since the grant ran out
+  logging::RateLimiter limiter_;
 };
 
 }  // namespace vxs::daemon

@@ -63,14 +63,14 @@ std::optional<std::string> StockUpdate::begin(const UpdateOrder& order,
   order_ = order;
   identity_ = supervisor::identity_of(status);
   begun_us_ = world_.server.clock().monotonic_us();
-  world_.server.hold_starts(true);
+  world_.server.admission().hold_starts(true);
   VXS_CRASH_POINT("swap-begun");
   return std::nullopt;
 }
 
 void StockUpdate::cancel() {
   order_.reset();
-  world_.server.hold_starts(false);
+  world_.server.admission().hold_starts(false);
 }
 
 /// As the C daemon says it.

@@ -169,12 +169,12 @@ TEST_F(Reconfigure, D15_EventsExpireAfterTheNewTime) {
   ASSERT_EQ(write(dom0, "/local/domain/5/w", ""), "OK");
   clock.now_us += 60'000'000;
   std::vector<daemon::Connection*> dirty;
-  server.take_dirty_rings(dirty);  // the ring was full
+  server.delivery().take_dirty_rings(dirty);  // the ring was full
   (void)server.tick();
-  EXPECT_EQ(server.counters().expired_events, 0U);
+  EXPECT_EQ(server.delivery().expired_events(), 0U);
   take("[timeout]\nwatch-event = 5\n");
   (void)server.tick();
-  EXPECT_EQ(server.counters().expired_events, 1U);
+  EXPECT_EQ(server.delivery().expired_events(), 1U);
 }
 
 TEST_F(Reconfigure, TheJournalsBudgetOnlyGrows) {

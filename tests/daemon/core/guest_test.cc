@@ -265,8 +265,8 @@ TEST_F(Guest, Watch_D14_SpecialEventsAreExempt) {
   ASSERT_EQ(call(watcher, wire::kWatch, zstrings({"@releaseDomain", "t"})), "OK");
   (void)take(watcher);
   const store::Watch& registered = *domains.watches_in_order(watcher.id()).front();
-  server.send_event(watcher, registered, "@releaseDomain", 0);
-  server.send_event(watcher, registered, "@releaseDomain", 0);
+  server.delivery().send_event(watcher, registered, "@releaseDomain", 0);
+  server.delivery().send_event(watcher, registered, "@releaseDomain", 0);
   EXPECT_THAT(take(watcher), ElementsAre("event @releaseDomain t", "event @releaseDomain t"));
 }
 
@@ -326,7 +326,7 @@ TEST_F(Guest, Watch_J9_EventThatFitsNoMessageIsDropped) {
   (void)take(guest);
   EXPECT_EQ(write(dom0, "/a/" + std::string(30, 'x'), "1"), "OK");  // XSA-324
   EXPECT_THAT(take(guest), IsEmpty());
-  EXPECT_FALSE(guest.doomed);
+  EXPECT_FALSE(guest.is_closing());
 }
 
 }  // namespace

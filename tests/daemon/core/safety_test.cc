@@ -108,7 +108,7 @@ TEST_F(Later, ReplyToAWriteLeavesWhenItIsSafe) {
   EXPECT_THAT(take(client), ElementsAre("OK"));
   EXPECT_TRUE(client.ready());
   std::vector<daemon::Connection*> dirty;
-  server.take_dirty(dirty);
+  server.delivery().take_dirty(dirty);
   EXPECT_THAT(dirty, Contains(&client));
 }
 

@@ -358,7 +358,7 @@ TEST_F(Death, Bug_G7_OthersAreServedBetweenManyDeathsAndManyLists) {
     EXPECT_EQ(put("/lists/" + std::to_string(i), {"n0", "r7"}), "OK");
   }
   hypervisor.exist.clear();
-  server().scan_domains(hypervisor.list());
+  server().lifecycle().scan(hypervisor.list());
   EXPECT_TRUE(server().has_more_work());
   EXPECT_EQ(read(*dom0, "/five/0"), "ENOENT");
   EXPECT_EQ(is_introduced(7), "T");
@@ -375,7 +375,7 @@ TEST_F(Death, Bug_G7_OthersAreServedBetweenTheDeathsOfManyThatOwnNothing) {
   constexpr DomId kDomains = 600;
   for (DomId domid = 5; domid < 5 + kDomains; ++domid) (void)guest(domid);
   hypervisor.exist.clear();
-  server().scan_domains(hypervisor.list());
+  server().lifecycle().scan(hypervisor.list());
   EXPECT_TRUE(server().has_more_work());
   while (server().has_more_work()) (void)server().end_of_pass();
   EXPECT_EQ(is_introduced(4 + kDomains), "F");

@@ -166,7 +166,7 @@ class LifeTest : public testing::Test {
     return *rings.rings.at(domid).connection;
   }
   void scan() {
-    server().scan_domains(hypervisor.list());
+    server().lifecycle().scan(hypervisor.list());
     while (server().has_more_work()) (void)server().end_of_pass();
   }
   void kill(DomId domid) {

@@ -25,7 +25,7 @@ class Session : public CoreTest {
   }
   std::vector<daemon::Connection*> dirty_rings() {
     std::vector<daemon::Connection*> out;
-    server.take_dirty_rings(out);
+    server.delivery().take_dirty_rings(out);
     return out;
   }
 
@@ -37,7 +37,7 @@ TEST_F(Session, SocketsAndRingsHaveListsOfTheirOwn) {
   (void)call(dom0, wire::kGetDomainPath, zstrings({"5"}));
   (void)call(guest, wire::kGetDomainPath, zstrings({"5"}));
   std::vector<daemon::Connection*> sockets;
-  server.take_dirty(sockets);
+  server.delivery().take_dirty(sockets);
   EXPECT_THAT(sockets, ElementsAre(&dom0));
   EXPECT_THAT(dirty_rings(), ElementsAre(&guest));
   EXPECT_THAT(dirty_rings(), IsEmpty());
@@ -57,7 +57,7 @@ TEST_F(Session, A17_FreezeDropsWatchesTransactionsAndOutput) {
   EXPECT_THAT(dirty_rings(), ElementsAre(&guest));
   EXPECT_EQ(write(dom0, "/a", "1"), "OK");
   EXPECT_THAT(take(guest), IsEmpty());
-  EXPECT_FALSE(guest.doomed);
+  EXPECT_FALSE(guest.is_closing());
 }
 
 TEST_F(Session, A18_ResetThawsAFrozenRing) {
@@ -89,7 +89,7 @@ TEST_F(Session, A14_ARingThatReadsNothingLosesEventsAndStays) {
   }
   EXPECT_LT(guest.outbox.unsent_event_bytes(), 104'000U);
   EXPECT_GT(guest.outbox.unsent_event_bytes(), 96'000U);
-  EXPECT_FALSE(guest.doomed);
+  EXPECT_FALSE(guest.is_closing());
 }
 
 class LaterSession : public Session {

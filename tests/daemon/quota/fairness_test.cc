@@ -67,7 +67,7 @@ TEST_F(Fairness, Bug_G5_ASocketThatDoesNotReadHoldsTheWriterAndThenHearsOfEachWa
   EXPECT_EQ(written, 20);
   std::vector<daemon::Connection*> sockets;
   const auto pass = [&](std::int64_t time) {
-    server.take_dirty(sockets);  // its socket is full
+    server.delivery().take_dirty(sockets);  // its socket is full
     clock.now_us += time;
     (void)server.tick();
   };
@@ -77,7 +77,7 @@ TEST_F(Fairness, Bug_G5_ASocketThatDoesNotReadHoldsTheWriterAndThenHearsOfEachWa
   EXPECT_TRUE(guest.ready());
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(write_if_ready(guest, "/shared/again", ""));
   EXPECT_THAT(take(idle), ElementsAre("event /shared /shared", "event /other /other"));
-  EXPECT_FALSE(idle.doomed);
+  EXPECT_FALSE(idle.is_closing());
   ASSERT_TRUE(write_if_ready(guest, "/shared/x", ""));
   EXPECT_THAT(take(idle), ElementsAre("event /shared/x /shared")) << "it is up to date";
   check();
@@ -91,7 +91,7 @@ TEST_F(Fairness, Bug_G6_ARingThatTakesNothingForASecondHoldsNobody) {
   (void)take(stuck);
   std::vector<daemon::Connection*> ignored;
   const auto pass = [&](std::int64_t time) {
-    server.take_dirty_rings(ignored);  // the ring is full
+    server.delivery().take_dirty_rings(ignored);  // the ring is full
     clock.now_us += time;
     (void)server.tick();
   };
@@ -160,9 +160,10 @@ TEST_F(Fairness, Bug_G7_ALongTransactionEndsThoughAnotherGuestWritesWhatItReadIn
     ASSERT_LT(++passes, 1000);
     (void)write_if_ready(other, "/shared", std::to_string(passes));
   } while (!server.prepare(guest, end, payload));
-  EXPECT_TRUE(other.held) << "it waits for the last move";
+  EXPECT_EQ(other.waits_for(), daemon::Connection::Wait::kAdmission)
+      << "it waits for the last move";
   server.handle(guest, end, payload);
-  EXPECT_FALSE(guest.held);
+  EXPECT_NE(guest.waits_for(), daemon::Connection::Wait::kAdmission);
   EXPECT_THAT(take(guest), ElementsAre("OK"));
 }
 
@@ -184,15 +185,15 @@ TEST_F(Fairness, Events_D15_ExpireAfter20SecondsAndTheWriterGoesOn) {
   (void)take(stuck);
   while (write_if_ready(guest, "/shared/" + std::to_string(clock.now_us), "")) clock.now_us += 1;
   std::vector<daemon::Connection*> rings;
-  server.take_dirty_rings(rings);  // the ring was full
+  server.delivery().take_dirty_rings(rings);  // the ring was full
   clock.now_us += 19'900'000;
   (void)server.tick();
-  EXPECT_EQ(server.counters().expired_events, 0U);
+  EXPECT_EQ(server.delivery().expired_events(), 0U);
   clock.now_us += 200'000;
-  server.take_dirty_rings(rings);
+  server.delivery().take_dirty_rings(rings);
   (void)server.tick();
   EXPECT_TRUE(guest.ready());
-  EXPECT_EQ(server.counters().expired_events, 20U);
+  EXPECT_EQ(server.delivery().expired_events(), 20U);
   EXPECT_TRUE(stuck.outbox.empty());
   check();
 }
@@ -358,7 +359,7 @@ TEST_F(Fairness, Starvation_J3_Dom0CommitsWithin10TriesAnd1SecondWhile16GuestsHa
   EXPECT_LE(tries, 10);
   EXPECT_LE(clock.now_us - began, 1'000'000);
   EXPECT_GT(writes, 16U * 10);
-  EXPECT_GT(server.counters().delayed_writes, 0U);
+  EXPECT_GT(server.admission().delayed_writes(), 0U);
 }
 
 TEST_F(Fairness, Guard_DelaysOnlyGuestWritesToWhatWasObservedAndAtMost50Milliseconds) {
@@ -437,7 +438,7 @@ TEST_F(Fairness, Guard_AGuestNeverGainsByLosing) {
   }
   (void)start(loser);
   EXPECT_EQ(write(guest, "/hot", "at once"), "OK");
-  EXPECT_EQ(server.counters().delayed_writes, 0U);
+  EXPECT_EQ(server.admission().delayed_writes(), 0U);
 }
 
 }  // namespace

@@ -61,7 +61,7 @@ TEST_F(ShortJournal, Bug_RecordsOfConflictsAreChargedToWhoFails) {
     ASSERT_EQ(write(guest, "mark", std::to_string(i)), "OK");
     if (!guest.ready()) break;
     const std::string answer = end(guest, id);
-    if (guest.held) break;
+    if (guest.waits_for() == daemon::Connection::Wait::kAdmission) break;
     ASSERT_EQ(answer, "EAGAIN");
   }
   EXPECT_FALSE(guest.ready());
@@ -76,7 +76,7 @@ TEST_F(ShortJournal, G4_ALargeTransactionWaitsForRoomAndOthersAreServed) {
   }
   journal.journal_bytes = 600'000;
   EXPECT_EQ(end(guest, id), "nothing may leave");
-  EXPECT_TRUE(server.waits_for_room());
+  EXPECT_TRUE(server.admission().waits_for_room());
   server.end_of_pass();
   EXPECT_FALSE(guest.ready());
   EXPECT_EQ(write(dom0, "/dom0", "x"), "OK");
@@ -85,7 +85,7 @@ TEST_F(ShortJournal, G4_ALargeTransactionWaitsForRoomAndOthersAreServed) {
   server.end_of_pass();
   server.end_of_pass();  // a long transaction ends when others have their answers
   EXPECT_EQ(take(guest), Texts{"OK"});
-  EXPECT_FALSE(server.waits_for_room());
+  EXPECT_FALSE(server.admission().waits_for_room());
   EXPECT_EQ(read(dom0, "/local/domain/5/large0"), std::string(1900, 'x'));
 }
 

@@ -25,7 +25,7 @@ class HostileRingTest : public RingTest {
   }
   void expect_frozen(Guest& guest, std::uint32_t error) {
     EXPECT_EQ(page(guest).error(), error);
-    EXPECT_TRUE(guest.connection->frozen);
+    EXPECT_TRUE(guest.connection->is_frozen());
     // Whatever it does, it is ignored, and its page is left alone.
     (void)take(guest);
     page(guest).zero_indices();
@@ -54,7 +54,7 @@ TEST_F(HostileRingTest, A17_ABadRequestIndexFreezesTheRing) {
 TEST_F(HostileRingTest, A17_ABadReplyIndexFreezesTheRingWhenSomethingIsToBeWritten) {
   Guest& guest = introduce(1);
   set(guest, protocol::kRingRspCons, 5);  // nothing to write: nobody looks
-  EXPECT_FALSE(guest.connection->frozen);
+  EXPECT_FALSE(guest.connection->is_frozen());
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
   signal(guest);
   passes();
@@ -75,7 +75,7 @@ TEST_F(HostileRingTest, A6_TheLongestMessageIsNoOffence) {
   send(guest, support::RingGuest::frame(wire::kWrite, std::string(4096, 'x')));
   passes();
   EXPECT_EQ(take(guest), Texts{"EINVAL"});
-  EXPECT_FALSE(guest.connection->frozen);
+  EXPECT_FALSE(guest.connection->is_frozen());
 }
 
 TEST_F(HostileRingTest, A17_FreezingDropsWatchesTransactionsAndOutput) {
@@ -139,11 +139,11 @@ TEST_F(HostileRingTest, A17_FreezingAndConnectingForEverFloodsNoLog) {
   Guest& guest = introduce(1);
   for (int i = 0; i < 100; ++i) {
     set(guest, protocol::kRingReqProd, 0x40000000);
-    ASSERT_TRUE(guest.connection->frozen);
+    ASSERT_TRUE(guest.connection->is_frozen());
     page(guest).set_connection(1);
     signal(guest);
     passes();
-    ASSERT_FALSE(guest.connection->frozen);
+    ASSERT_FALSE(guest.connection->is_frozen());
   }
   EXPECT_EQ(observer.warnings.size(), 1U);
   clock.now_us += 11'000'000;
@@ -205,7 +205,7 @@ TEST_F(HostileRingTest, A16_OurOwnIndexInThePageIsNotBelieved) {
   passes();
   EXPECT_LE(server.counters().requests, 1U + 1024 / 16) << "an old ring once more, and no further";
   set(guest, protocol::kRingReqCons, page(guest).load(protocol::kRingReqProd) - 1025);
-  EXPECT_TRUE(guest.connection->frozen);
+  EXPECT_TRUE(guest.connection->is_frozen());
 }
 
 TEST_F(HostileRingTest, A27_SpuriousSignalsDoNothing) {
@@ -256,7 +256,7 @@ TEST_F(HostileRingTest, A16_RandomPagesOfManyDomainsStopNobodyElse) {
   std::uint64_t done = 0;
   for (int round = 0; done < wanted; ++round) {
     Guest& attacker = guests.at(static_cast<DomId>(1 + random() % kAttackers));
-    if (attacker.connection->frozen) {
+    if (attacker.connection->is_frozen()) {
       page(attacker).set_connection(1);
       signal(attacker);
       passes();
@@ -288,7 +288,7 @@ TEST_F(HostileRingTest, A16_RandomPagesOfManyDomainsStopNobodyElse) {
       }
     }
   }
-  EXPECT_FALSE(victim.connection->frozen);
+  EXPECT_FALSE(victim.connection->is_frozen());
   EXPECT_GT(server.counters().requests, wanted / 10'000) << "some of it was requests";
 }
 
@@ -321,7 +321,7 @@ TEST_F(HostileRingTest, A16_APageThatChangesWhileItIsReadStopsNobodyElse) {
   }
   stop = true;
   hammer.join();
-  EXPECT_FALSE(victim.connection->frozen);
+  EXPECT_FALSE(victim.connection->is_frozen());
   EXPECT_EQ(read(victim, "/victim"), "2900");
 }
 

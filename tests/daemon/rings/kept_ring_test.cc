@@ -318,10 +318,10 @@ TEST_F(KeptRingTest, A17_AnIndexOfRepliesThatCannotBeTrueFreezes) {
   guest.page().store(protocol::kRingRspProd, word(guest, protocol::kRingRspProd) + 1);
   start();
   EXPECT_EQ(guest.page().error(), 2U);
-  EXPECT_TRUE(connection(1)->frozen);
+  EXPECT_TRUE(connection(1)->is_frozen());
   EXPECT_EQ(write(2, "/a", "1"), "OK");
   restart();
-  EXPECT_TRUE(connection(1)->frozen);
+  EXPECT_TRUE(connection(1)->is_frozen());
   // And connects anew (A18).
   guest.page().set_connection(protocol::kRingReconnect);
   signal(1);
@@ -434,7 +434,7 @@ TEST_F(KeptRingTest, ARequestThatKillsTwoDaemonsIsRefusedAndItsRingFrozen) {
   EXPECT_EQ(reply->payload, std::string("EIO\0", 4));
   EXPECT_FALSE(guest.next().has_value());
   EXPECT_EQ(guest.page().error(), 3U);
-  EXPECT_TRUE(connection(1)->frozen);
+  EXPECT_TRUE(connection(1)->is_frozen());
   EXPECT_EQ(read(2, "/poison"), "ENOENT");
   EXPECT_EQ(read(2, "/a"), "1");
 }

@@ -1,0 +1,192 @@
+#include "daemon/server/admission.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "protocol/arguments.hh"
+
+namespace vxs::daemon {
+
+using protocol::Header;
+using protocol::MessageType;
+
+namespace {
+
+/// Longer than checkpoint and history need to free a journal, on a machine that is busy.
+constexpr std::int64_t kRoomUs = 60'000'000;
+
+/// The path that a write names. Nothing: the request writes nothing, or is malformed.
+std::optional<std::string_view> named_path(const Header& header, std::string_view payload) {
+  switch (static_cast<MessageType>(header.type)) {
+    case MessageType::kWrite:
+    case MessageType::kMkdir:
+    case MessageType::kRm:
+    case MessageType::kSetPerms: {
+      const auto parts = protocol::split_first(payload);
+      return parts ? std::optional(parts->first) : std::nullopt;
+    }
+    default:
+      return std::nullopt;
+  }
+}
+
+/// The largest size that the record of a guest's request can have. 0: it makes no record.
+std::uint64_t record_bound(const Connection& connection, const Header& header,
+                           std::string_view payload) {
+  switch (static_cast<MessageType>(header.type)) {
+    case MessageType::kWrite:
+    case MessageType::kMkdir:
+    case MessageType::kRm:
+    case MessageType::kSetPerms:
+    case MessageType::kWatch:
+    case MessageType::kUnwatch:
+      return header.tx_id != 0 ? 0 : payload.size() + 200;
+    case MessageType::kTransactionEnd: {
+      const auto found = connection.branches.find(header.tx_id);
+      const bool commits = found != connection.branches.end() && payload.starts_with('T');
+      return commits && found->second->wrote() ? found->second->log_bytes() : 0;
+    }
+    default:
+      return 0;
+  }
+}
+
+}  // namespace
+
+// --- new requests ----------------------------------------------------------------
+
+void Admission::hold(Connection& connection, Connection::Held request) {
+  connection.wait_for(Connection::Wait::kAdmission);
+  connection.held = std::move(request);
+  held_.push_back(&connection);
+}
+
+bool Admission::hold_start(Connection& connection, const Header& header, std::string_view payload) {
+  if (static_cast<MessageType>(header.type) != MessageType::kTransactionStart ||
+      !connection.branches.empty()) {
+    return false;
+  }
+  hold(connection,
+       {.header = header, .payload = std::string(payload), .until_us = 0, .start = true});
+  return true;
+}
+
+std::optional<std::int64_t> Admission::guarded_until(const Connection& connection,
+                                                     const Header& header,
+                                                     std::string_view payload) {
+  const std::int64_t now = clock_.monotonic_us();
+  std::optional<std::int64_t> until;
+  const auto ask = [&](std::string_view path) {
+    if (const auto wait = guards_.wait_for(connection.id(), path, now))
+      until = std::max(until.value_or(0), *wait);
+  };
+  if (static_cast<MessageType>(header.type) == MessageType::kTransactionEnd) {
+    const auto found = connection.branches.find(header.tx_id);
+    if (found == connection.branches.end() || !payload.starts_with('T')) return until;
+    for (const auto& logged : found->second->log()) {
+      const auto kind = logged.operation.kind;
+      if (kind >= transactions::OperationKind::kWrite) ask(logged.operation.path);
+    }
+    return until;
+  }
+  const auto raw = header.tx_id == 0 ? named_path(header, payload) : std::nullopt;
+  if (!raw) return until;
+  const auto path = connection.canonical_path(*raw, Names::kSpecialToo, 0, path_scratch_);
+  if (path) ask(*path);
+  return until;
+}
+
+bool Admission::hold_for_guards(Connection& connection, const Header& header,
+                                std::string_view payload) {
+  if (guards_.empty()) return false;
+  const auto until = guarded_until(connection, header, payload);
+  if (!until) return false;
+  ++delayed_writes_;
+  if (observer_.wants(logging::TraceSwitch::kWrl)) {
+    observer_.limited(
+        connection.caller().domid,
+        fmt::format("waits up to {} ms with {}: what it changes made transactions of the toolstack "
+                    "fail",
+                    (*until - clock_.monotonic_us() + 999) / 1000,
+                    protocol::message_name(header.type)));
+  }
+  hold(connection, {.header = header, .payload = std::string(payload), .until_us = *until});
+  return true;
+}
+
+Admission::Verdict Admission::ask_for_room(Connection& connection, const Header& header,
+                                           std::string_view payload) {
+  // Between "short" and "full" there is room for any small record.
+  const bool may_be_large = header.type == static_cast<std::uint32_t>(MessageType::kTransactionEnd);
+  if (!may_be_large && !accounts_.journal_is_short()) return Verdict::kGo;
+  const std::uint64_t bytes = record_bound(connection, header, payload);
+  if (bytes == 0) return Verdict::kGo;
+  const auto room = accounts_.room_for(*connection.account, bytes, journal_.bytes());
+  if (room == Accounts::Room::kFits) return Verdict::kGo;
+  if (room == Accounts::Room::kNever) return Verdict::kNoRoom;
+  hold(connection, {.header = header,
+                    .payload = std::string(payload),
+                    .until_us = clock_.monotonic_us() + kRoomUs,
+                    .record_bytes = bytes});
+  return Verdict::kWait;
+}
+
+// --- requests that wait ----------------------------------------------------------
+
+bool Admission::has_room(const Connection& connection) {
+  return accounts_.room_for(*connection.account, connection.held.record_bytes, journal_.bytes()) ==
+         Accounts::Room::kFits;
+}
+
+bool Admission::waits_for_room() const noexcept {
+  return std::any_of(held_.begin(), held_.end(),
+                     [](const Connection* one) { return one->held.record_bytes != 0; });
+}
+
+std::vector<ConnectionId> Admission::due(std::int64_t now_us) {
+  room_is_due_ = false;
+  std::vector<ConnectionId> ids;
+  for (const Connection* connection : held_) {
+    const Connection::Held& held = connection->held;
+    const bool is_due = held.start                ? !starts_held_
+                        : held.until_us <= now_us ? true
+                        : held.record_bytes != 0  ? has_room(*connection)
+                                                  : guards_.empty();
+    if (is_due) ids.push_back(connection->id());
+  }
+  return ids;
+}
+
+Admission::Verdict Admission::admit_held(const Connection& connection, std::int64_t now_us) {
+  // An earlier request of this pass may have reset the ring, which drops its request.
+  if (connection.waits_for() != Connection::Wait::kAdmission) return Verdict::kWait;
+  // The guards are not asked again, because the request has waited long enough.
+  if (connection.held.record_bytes == 0) return Verdict::kGo;
+  // One in a pass, because it may be heavy work.
+  if (room_is_due_) return Verdict::kWait;
+  const bool fits = has_room(connection);
+  if (!fits && connection.held.until_us > now_us) return Verdict::kWait;
+  room_is_due_ = true;
+  return fits ? Verdict::kGo : Verdict::kNoRoom;
+}
+
+Connection::Held Admission::take(Connection& connection) {
+  if (connection.waits_for() != Connection::Wait::kAdmission) return {};
+  connection.wait_for(Connection::Wait::kNothing);
+  std::erase(held_, &connection);
+  return std::exchange(connection.held, {});
+}
+
+std::optional<std::int64_t> Admission::next_us() const noexcept {
+  if (room_is_due_) return 0;  // at once
+  std::optional<std::int64_t> next;
+  for (const Connection* connection : held_) {
+    if (connection->held.start) continue;  // waits for no clock
+    next = std::min(next.value_or(connection->held.until_us), connection->held.until_us);
+  }
+  return next;
+}
+
+}  // namespace vxs::daemon

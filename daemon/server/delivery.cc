@@ -1,0 +1,165 @@
+#include "daemon/server/delivery.hh"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace vxs::daemon {
+
+using protocol::Error;
+using protocol::Header;
+using protocol::MessageType;
+
+namespace {
+
+/// G6: replies up to this size are never refused: OK and all errors.
+constexpr std::size_t kSmallReply = 16;
+constexpr std::string_view kNoMemory{"ENOMEM\0", 7};
+
+}  // namespace
+
+Delivery::Delivery(const Watches::Connections& connections, Watches& watches,
+                   const Domains& domains, const transactions::Head& head, const RecordLog& log,
+                   Clock& clock, Observer& observer, std::size_t max_event_bytes,
+                   std::int64_t watch_event_us)
+    : connections_(connections),
+      watches_(watches),
+      domains_(domains),
+      head_(head),
+      log_(log),
+      clock_(clock),
+      observer_(observer),
+      max_event_bytes_(max_event_bytes),
+      watch_event_us_(watch_event_us) {}
+
+void Delivery::begin_cause(const Connection& causer) {
+  cause_ = std::make_shared<RequestInFlight>(causer.account);
+  causer_ = &causer;
+}
+
+void Delivery::end_cause() noexcept {
+  causer_ = nullptr;
+  cause_.reset();
+}
+
+const Connection* Delivery::causer() const noexcept { return causer_; }
+
+// --- replies -----------------------------------------------------------------
+
+void Delivery::answer(const Request& request, const Reply& reply) {
+  if (reply.from_head) request.connection.pending = log_.awaited();
+  send_reply(request.connection, request.header, reply);
+}
+
+void Delivery::send_reply(Connection& connection, const Header& request, const Reply& reply) {
+  const bool too_big = reply.ok && reply.data.size() > protocol::kMaxPayload &&
+                       !(request.type == static_cast<std::uint32_t>(MessageType::kDirectory) &&
+                         sends_long_directories(connection));
+  const bool ok = reply.ok && !too_big;
+  std::string error;
+  if (!ok) {
+    error = protocol::error_name(too_big ? Error::k2big : reply.error);
+    error.push_back('\0');
+  }
+  std::string_view payload = ok ? reply.data : std::string_view(error);
+  std::uint32_t type = ok ? request.type : static_cast<std::uint32_t>(MessageType::kError);
+  if (connection.account && payload.size() > kSmallReply &&
+      !connection.account->fits(config::Quota::kMemory, payload.size() + protocol::kHeaderSize)) {
+    connection.account->hit(config::Quota::kMemory);
+    payload = kNoMemory;
+    type = static_cast<std::uint32_t>(MessageType::kError);
+  }
+  const Seq required = reply.from_head ? log_.awaited() : 0;
+  connection.outbox.append_reply(Header{.type = type,
+                                        .req_id = request.req_id,
+                                        .tx_id = request.tx_id,
+                                        .len = static_cast<std::uint32_t>(payload.size())},
+                                 payload, required, causer_ == &connection ? cause_ : Cause{});
+  mark_waiting(connection, required);
+  mark_dirty(connection);
+  if (connection.outbox.overflowed()) overflow(connection);
+}
+
+void Delivery::complete(Connection& connection, const Header& request, const Reply& reply) {
+  connection.wait_for(Connection::Wait::kNothing);
+  answer({.connection = connection, .header = request, .payload = {}}, reply);
+}
+
+void Delivery::warn(Repeated kind, std::string_view sentence) {
+  const auto line = limiter_.line(static_cast<std::uint64_t>(kind),
+                                  logging::RateLimiter::at(clock_.monotonic_us()), sentence);
+  if (line) observer_.warn(*line);
+}
+
+void Delivery::overflow(Connection& connection) {
+  if (!connection.is_open()) return;
+  warn(Repeated::kNoMemory, fmt::format("ending {}: no memory for the {} bytes it was to be sent",
+                                        connection.describe(), connection.outbox.unsent()));
+  connection.close();
+}
+
+// --- output that waits for the journal, and output that may leave --------------
+
+void Delivery::mark_waiting(Connection& connection, Seq required) {
+  if (connection.waiting || required == 0) return;
+  connection.waiting = true;
+  waiting_.push_back(&connection);
+}
+
+void Delivery::release() {
+  const Seq released = log_.released();
+  std::erase_if(waiting_, [&](Connection* connection) {
+    connection->outbox.release(released);
+    if (connection->pending <= released) connection->pending = 0;
+    mark_dirty(*connection);
+    connection->waiting = connection->outbox.gated() || connection->pending != 0;
+    return !connection->waiting;
+  });
+}
+
+Seq Delivery::delivered_seq() const noexcept {
+  Seq released = log_.released();
+  for (const auto& rest : unreported_) released = std::min(released, rest.seq - 1);
+  return released;
+}
+
+std::vector<Connection*>& Delivery::dirty_list(const Connection& connection) noexcept {
+  return connection.peer().ring ? dirty_rings_ : dirty_;
+}
+
+void Delivery::mark_dirty(Connection& connection) {
+  if (connection.dirty) return;
+  connection.dirty = true;
+  dirty_list(connection).push_back(&connection);
+}
+
+void Delivery::take_dirty(std::vector<Connection*>& out) {
+  out.clear();
+  out.swap(dirty_);
+  for (Connection* connection : out) connection->dirty = false;
+}
+
+void Delivery::take_dirty_rings(std::vector<Connection*>& out) {
+  out.clear();
+  out.swap(dirty_rings_);
+  for (Connection* connection : out) connection->dirty = false;
+}
+
+void Delivery::drop_output(Connection& connection) {
+  connection.pending = 0;
+  connection.outbox.clear();
+  connection.summary.reset();
+  if (connection.waiting) {
+    connection.waiting = false;
+    std::erase(waiting_, &connection);
+  }
+  mark_dirty(connection);
+}
+
+void Delivery::forget(Connection& connection) {
+  std::erase(dirty_list(connection), &connection);
+  std::erase(waiting_, &connection);
+  std::erase(expiring_, &connection);
+}
+
+}  // namespace vxs::daemon

@@ -1,0 +1,118 @@
+// Records that no WRITE makes: those of domains, watches and quotas, and the daemon's own. Also
+// what a record costs a guest.
+#include <algorithm>
+
+#include "daemon/server/server.hh"
+
+namespace vxs::daemon {
+
+using protocol::Error;
+
+namespace {
+
+/// The work that each directory on the way to a change makes for history, in bytes.
+constexpr std::uint64_t kTreeBytes = 32;
+
+}  // namespace
+
+void Server::charge(Account& payer, const store::Record& record, std::uint64_t bytes) {
+  std::span<const store::Change> changes;
+  if (const auto* commit = std::get_if<store::CommitRecord>(&record)) {
+    changes = commit->changes;
+  } else if (const auto* conflict = std::get_if<store::ConflictRecord>(&record)) {
+    changes = conflict->changes;
+  }
+  for (const auto& change : changes) {
+    bytes += kTreeBytes;
+    if (change.implicit) continue;  // its directories are those of the node below it
+    const auto depth = std::count(change.path.begin(), change.path.end(), '/');
+    bytes += kTreeBytes * static_cast<std::uint64_t>(depth);
+  }
+  accounts_.owe_history(store::record_seq(record), bytes);
+  payer.wrote(bytes, journal().bytes());
+}
+
+tl::expected<void, Error> Server::commit_daemon(std::span<const store::Change> changes,
+                                                std::string_view note) {
+  store::Origin origin{};
+  origin.domid = domains_.store_domid();
+  store::CommitRecord record = new_commit(origin, changes);
+  record.kind = store::CommitKind::kDaemon;
+  record.note = note;
+  return commit(record);
+}
+
+tl::expected<void, Error> Server::record_state(const store::StateChange& change,
+                                               Completes completes) {
+  auto appended = write_owed_records();
+  if (appended) appended = append(change, completes);
+  if (appended) apply(change);
+  return appended;
+}
+
+void Server::record_fact(const store::StateChange& change, Completes completes) {
+  if (record_state(change, completes)) return;
+  apply(change);
+  // A guest can begin its ring anew again and again: only the last time counts.
+  if (const auto* reset = std::get_if<store::ConnectionReset>(&change)) {
+    std::erase_if(owed_, [reset](const store::StateChange& one) {
+      const auto* earlier = std::get_if<store::ConnectionReset>(&one);
+      return earlier != nullptr && earlier->connection == reset->connection;
+    });
+  }
+  owed_.push_back(change);
+}
+
+tl::expected<void, Error> Server::write_owed_records() {
+  for (; !owed_.empty(); owed_.pop_front()) {
+    const auto* reset = std::get_if<store::ConnectionReset>(&owed_.front());
+    const Connection* ring = reset != nullptr ? find_connection(reset->connection) : nullptr;
+    // Before the record: a kill right after it must not make the ring begin once more.
+    if (ring != nullptr && ring->peer().ring && !reset->frozen) {
+      rings_.beginning_recorded(ring->caller().domid, log_.next_seq());
+    }
+    if (auto appended = append(owed_.front(), Completes::kStep); !appended) return appended;
+  }
+  return {};
+}
+
+tl::expected<void, Error> Server::append(const store::StateChange& change, Completes completes) {
+  // A ring's reset is no request, so the record itself names the payer.
+  const auto* reset = std::get_if<store::ConnectionReset>(&change);
+  return append(
+      store::StateRecord{
+          .seq = log_.next_seq(),
+          .time_us = clock_.wall_us(),
+          .change = change,
+          .request = completes == Completes::kRequest ? current_ : store::RequestId{}},
+      reset != nullptr ? find_connection(reset->connection) : delivery_.causer());
+}
+
+void Server::apply(const store::StateChange& change) {
+  // The index points to watches, so a watch leaves the index before it is destroyed.
+  if (const auto* removed = std::get_if<store::WatchRemoved>(&change)) {
+    const auto& watches = domains_.session(removed->connection).watches;
+    watches_.remove(*watches.find(removed->path, removed->token));
+  } else if (const auto ended = domains_.session_ended_by(change)) {
+    for (const auto& watch : domains_.session(*ended).watches) watches_.remove(*watch);
+  }
+  domains_.apply(change);
+  if (const auto* added = std::get_if<store::WatchAdded>(&change)) {
+    const auto& watches = domains_.session(added->connection).watches;
+    watches_.add(*watches.find(added->path, added->token));
+  }
+}
+
+tl::expected<void, Error> Server::record_start(std::string_view boot_id, std::uint64_t incarnation,
+                                               std::string_view version,
+                                               store::HistoryMark history) {
+  return append(store::StartRecord{.seq = log_.next_seq(),
+                                   .time_us = clock_.wall_us(),
+                                   .boot_id = boot_id,
+                                   .incarnation = incarnation,
+                                   .version = version,
+                                   .history = history},
+                nullptr);
+}
+
+}  // namespace vxs::daemon

@@ -1,0 +1,227 @@
+// Transactions: their start, their requests and their end.
+#include <algorithm>
+#include <utility>
+
+#include "daemon/server/server.hh"
+
+namespace vxs::daemon {
+
+using protocol::Error;
+using transactions::Decision;
+
+namespace {
+
+/// The end of a transaction with a smaller log takes less than half a millisecond.
+constexpr std::size_t kLongLog = 32 * 1024;
+/// Steps (transactions::steps_of()) of a quarter of a millisecond.
+constexpr std::size_t kStepsAtOnce = 250;
+constexpr unsigned kMostMoves = 4;
+/// A guest's transaction is protected from other guests for so long (E13).
+constexpr std::int64_t kProtectedUs = 50'000;
+
+}  // namespace
+
+Reply Server::start_transaction(Connection& connection) {
+  if (connection.account) {
+    if (!connection.account->fits(config::Quota::kTransactions, 1)) {
+      connection.account->hit(config::Quota::kTransactions);
+      return reply_error(Error::kNospc);
+    }
+    connection.account->add_transactions(1, 0);
+  }
+  TxId id = connection.next_tx;
+  while (id == 0 || connection.branches.contains(id)) ++id;
+  connection.next_tx = id + 1;
+  const std::int64_t now = clock_.monotonic_us();
+  auto branch = std::make_unique<transactions::Branch>(id, head_, connection.caller(), now);
+  if (connection.log != nullptr) {
+    branch->keep_log(connection.log->key());
+    connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kStarted});
+  }
+  add_branch(connection, std::move(branch));
+  if (connection.losses >= Guards::kLosses && connection.read_set) {
+    admission_.guards().begin(connection.id(), id, connection.read_set, now);
+  }
+  scratch_ = std::to_string(id);
+  scratch_.push_back('\0');
+  Reply reply = reply_data(scratch_);
+  reply.from_head = true;
+  return reply;
+}
+
+transactions::Answer Server::run_in_transaction(const Request& request,
+                                                const transactions::Operation& operation) {
+  transactions::Branch& branch = *request.branch;
+  const auto& account = request.connection.account;
+  const std::size_t before = branch.log_bytes();
+  const auto answer = branch.execute(head_.perm_table(), operation, scratch_, account.get());
+  if (account) account->add_transactions(0, static_cast<std::int64_t>(branch.log_bytes() - before));
+  if (request.connection.log != nullptr && branch.last_entry() != nullptr) {
+    request.connection.log->add(*branch.last_entry());
+  }
+  return answer;
+}
+
+void Server::add_branch(Connection& connection, std::unique_ptr<transactions::Branch> branch) {
+  branches_.add(*branch, clock_.monotonic_us());
+  observer_.object(true, "transaction", branch.get());
+  const TxId id = branch->id();
+  connection.branches.emplace(id, std::move(branch));
+}
+
+void Server::drop_branch(Connection& connection, TxId id) { (void)take_branch(connection, id); }
+
+std::unique_ptr<transactions::Branch> Server::take_branch(Connection& connection, TxId id) {
+  const auto found = connection.branches.find(id);
+  if (found == connection.branches.end()) return nullptr;
+  if (connection.log != nullptr) {
+    connection.log->add({.tx_id = id, .kind = transactions::BranchLogEntry::Kind::kEnded});
+  }
+  branches_.remove(*found->second);
+  if (Guards& guards = admission_.guards(); !guards.empty()) guards.end(connection.id(), id);
+  if (connection.account) {
+    connection.account->add_transactions(-1,
+                                         -static_cast<std::int64_t>(found->second->log_bytes()));
+  }
+  observer_.object(false, "transaction", found->second.get());
+  return std::move(connection.branches.extract(found).mapped());
+}
+
+void Server::drop_branches(Connection& connection) {
+  while (!connection.branches.empty()) drop_branch(connection, connection.branches.begin()->first);
+}
+
+bool Server::prepare(Connection& connection, const protocol::Header& header,
+                     std::string_view payload) {
+  const bool has_waited = std::exchange(connection.ends_long, false);
+  const auto type = static_cast<protocol::MessageType>(header.type);
+  if (connection.account == nullptr || type != protocol::MessageType::kTransactionEnd ||
+      !payload.starts_with('T')) {
+    return true;
+  }
+  const auto found = connection.branches.find(header.tx_id);
+  if (found == connection.branches.end()) return true;
+  transactions::Branch& branch = *found->second;
+  if (!branch.wrote() || branch.doomed() || branch.poisoned()) {
+    connection.moves = 0;
+    return true;
+  }
+  if (!branch.is_moving()) {
+    const bool is_long = branch.log_bytes() >= kLongLog;
+    // The moves are limited, so that a writer in each pass cannot make them go on for ever.
+    if (!is_long || connection.moves == kMostMoves || branch.holds_on(head_)) {
+      // A long END is left for the next pass, so that no other answer waits for it.
+      connection.ends_long = is_long && !has_waited;
+      if (connection.ends_long) return false;
+      connection.moves = 0;
+      return true;
+    }
+    // Other guests' writes wait during the last move.
+    if (++connection.moves == kMostMoves) {
+      admission_.guards().begin(connection.id(), branch.id(),
+                                std::make_shared<const ReadSet>(branch.log()),
+                                clock_.monotonic_us());
+    }
+  }
+  (void)branches_.rebase(branch, head_, kStepsAtOnce, clock_.monotonic_us());
+  return false;
+}
+
+Reply Server::end_transaction(const Request& request, bool keep) {
+  Connection& connection = request.connection;
+  transactions::Branch& branch = *request.branch;
+  const TxId id = branch.id();
+  Reply reply = reply_data();
+  if (!keep) {
+    drop_branch(connection, id);
+    return reply;
+  }
+
+  const Decision decision = branch.decide(head_, connection.account.get());
+  switch (decision.kind) {
+    case Decision::Kind::kNothing:
+    case Decision::Kind::kAlreadyThere:
+      break;
+    case Decision::Kind::kRefused:
+      reply = reply_error(decision.error);
+      break;
+    case Decision::Kind::kConflict:
+      ++counters_.conflicts;
+      note_conflict(connection, branch, *decision.conflict);
+      // The client learns of the conflict even if history cannot.
+      (void)append(store::ConflictRecord{.seq = log_.next_seq(),
+                                         .time_us = clock_.wall_us(),
+                                         .origin = connection.origin(),
+                                         .tx_id = id,
+                                         .base_seq = decision.base_seq,
+                                         .changes = decision.changes,
+                                         .path = decision.conflict->path,
+                                         .blocking_seq = decision.conflict->blocking_seq,
+                                         .blocking_domid = decision.conflict->blocking_domid,
+                                         .request = operation_name(decision.conflict->request)},
+                   delivery_.causer());
+      reply = reply_error(Error::kAgain);
+      break;
+    case Decision::Kind::kCommit: {
+      store::CommitRecord record = new_commit(connection.origin(), decision.changes);
+      record.kind = decision.commit;
+      record.tx_id = id;
+      record.base_seq = decision.base_seq;
+      if (const auto done = commit(record, &branch); !done) {
+        reply = reply_error(done.error());
+        break;
+      }
+      connection.recorded(record.seq);
+      connection.losses = 0;
+      connection.read_set.reset();
+      if (decision.commit == store::CommitKind::kMerge) ++counters_.merges;
+      break;
+    }
+  }
+  // kAlreadyThere waits too, because the records that wrote those values may not be safe yet.
+  reply.from_head = decision.kind != Decision::Kind::kNothing;
+  auto ended = take_branch(connection, id);
+  if (delivery_.left_events()) {
+    delivery_.report_later(connection, request.header, std::move(ended));
+    reply.sent = true;
+  }
+  return reply;
+}
+
+void Server::note_conflict(Connection& connection, const transactions::Branch& branch,
+                           const transactions::Conflict& conflict) {
+  if (connection.caller().privileged) {
+    ++connection.losses;
+    if (connection.losses >= Guards::kLosses) {
+      connection.read_set = std::make_shared<const ReadSet>(branch.log());
+    }
+  }
+  Account* blocker = accounts_.open_of(conflict.blocking_domid);
+  if (blocker == nullptr || conflict.blocking_domid == connection.caller().domid) return;
+  // A guest that reads what others own must not be able to make them pay for writing it: it would
+  // gain by losing.
+  const std::int64_t now = clock_.monotonic_us();
+  if (!connection.caller().privileged) {
+    // A transaction that stays open for long is not protected (E13).
+    if (now - branch.started_us() > kProtectedUs) return;
+    const auto found = head_.tree().lookup(conflict.path);
+    if (transactions::owner_of(*found.ancestor->perms()) == blocker->owner()) return;
+  }
+  blocker->lose_credit(now, conflict.blocking_seq);
+  rings_.owes(blocker->owner().domid, blocker->credits_back());
+}
+
+std::vector<std::pair<const Connection*, std::int64_t>> Server::open_transactions() const {
+  std::vector<std::pair<const Connection*, std::int64_t>> open;
+  for (const auto& [id, connection] : connections_) {
+    if (connection->branches.empty()) continue;
+    std::int64_t since = clock_.monotonic_us();
+    for (const auto& [tx, branch] : connection->branches) {
+      since = std::min(since, branch->started_us());
+    }
+    open.emplace_back(connection.get(), since);
+  }
+  return open;
+}
+
+}  // namespace vxs::daemon
