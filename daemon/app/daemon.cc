@@ -11,11 +11,9 @@
 #include <ranges>
 #include <utility>
 
-#include "daemon/app/former_configuration.hh"
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
-#include "daemon/app/reconfigure.hh"
 #include "daemon/host/config/words.hh"
 #include "daemon/host/version.hh"
 #include "daemon/server/control_quota.hh"
@@ -49,6 +47,19 @@ std::vector<store::DomainLife> lives_of(const store::SystemState& state) {
   return lives;
 }
 
+/// CONTROL vxs-history: gives the history thread an order, or says how far one is.
+ControlResult order_history(HistoryThread* history, ControlArgs args) {
+  if (args.empty()) return tl::unexpected(protocol::Error::kInval);
+  if (history == nullptr) return "refused this daemon writes no history";
+  std::uint64_t number = 0;
+  const char* const end = args[0].data() + args[0].size();
+  const auto read = std::from_chars(args[0].data(), end, number);
+  if (args.size() == 1 && read.ec == std::errc{} && read.ptr == end) {
+    return history->orders().answer(number).substr(0, protocol::kMaxPayload - 1);
+  }
+  return std::to_string(history->orders().add({args.begin(), args.end()}));
+}
+
 }  // namespace
 
 Daemon::Daemon(const config::Config& config, Listener& listener, JournalLoss::EndProcess end,
@@ -61,7 +72,7 @@ Daemon::Daemon(const config::Config& config, Listener& listener, JournalLoss::En
       observer_(trace_, clock_),
       poison_(directories_.env(), config.state_dir + "/poison"),
       domains_(config.store_domid, config.quotas, config.control_domid),
-      boot_id_(boot_id()),
+      wake_(loop_, [this] { server_->wake(); }),
       journal_loss_(std::move(end), supervisor),
       update_(supervisor) {
   observer_.on_records_lost([this](const auto& cause) { end_after_loss(cause); });
@@ -144,7 +155,7 @@ process::StartResult<void> Daemon::recover_domains() {
   server_->recover(std::move(report.system), *now,
                    [this] { return rings_->attach_own(config_.store_domid); });
   const auto watching = rings_->watch_domains([this] {
-    // The first call comes at once. resume_connections() looks when clients can hear of it.
+    // Skip the first call, which comes at once: resume_connections() scans when clients are back.
     if (sockets_) server_->lifecycle().scan_now();
   });
   if (!watching) {
@@ -169,7 +180,7 @@ void Daemon::handle_signals() {
   on(SIGTERM, [this] { stopping_ = true; });
   on(SIGINT, [this] { stopping_ = true; });
   on(SIGHUP, [this] { hang_up(); });
-  // With SIGUSR1 operators of oxenstored make it write its state. By default it would end us.
+  // Operators send SIGUSR1 to oxenstored for a dump. By default it would end this process.
   for (const int number : {SIGUSR1, SIGUSR2}) {
     on(number, [] { spdlog::info("a signal came that means nothing here; see `vxs export`"); });
   }
@@ -177,7 +188,7 @@ void Daemon::handle_signals() {
 
 void Daemon::hang_up() {
   const std::string traced = trace_.file();
-  if (read_again_) read_configuration_again();
+  hooks_.reload_configuration();
   // If the configuration names another file, that one was opened just now.
   if (trace_.file() == traced && !trace_.reopen()) {
     spdlog::warn(
@@ -189,32 +200,13 @@ void Daemon::hang_up() {
   look_at_files();
 }
 
-void Daemon::read_configuration_again() {
-  const auto next = read_again_(config_.config_file);
-  if (!next) {
-    spdlog::error(
-        "configuration: {}; nothing of it was taken over, and the daemon goes on with what it had: "
-        "mend it, and send SIGHUP",
-        next.error().text);
-    return;
-  }
-  if (next->config_file.empty()) return;  // there is none
-  config_.config_file = next->config_file;
-  config_.config_text = next->config_text;
-  keep_configuration();  // first, so that a value that was logged as new is in force after a crash
-  reconfigure({.config = config_,
-               .server = *server_,
-               .journal = journal(),
-               .trace = trace_,
-               .updater = *updater_,
-               .history = history_.get()},
-              *next);
-}
-
-void Daemon::keep_configuration() {
-  if (supervisor_ == nullptr) return;
-  auto kept = daemon::keep_configuration(*supervisor_, config_);
-  if (kept) configuration_ = std::move(kept);
+Reconfigured Daemon::configurable() {
+  return {.config = config_,
+          .server = *server_,
+          .journal = journal(),
+          .trace = trace_,
+          .updater = *updater_,
+          .history = history_.get()};
 }
 
 /// A disk that takes no trace is no reason to leave a host without its Xenstore.
@@ -243,7 +235,7 @@ process::StartResult<void> Daemon::recover() {
   options.segment_bytes = std::min(options.segment_bytes, config_.journal_budget_bytes / 16);
   // Small segments, because a replicator keeps whole ones in etcd for each host.
   if (config_.journal_is_copied) options.segment_bytes = std::min(options.segment_bytes, kCopied);
-  options.boot_id = boot_id_;
+  options.boot_id = boot_id();
   options.keep_after_reboot = config_.keep_after_reboot(hypervisor_ != nullptr);
   Recovery recovery({.config = config_,
                      .env = directories_.env(),
@@ -252,7 +244,7 @@ process::StartResult<void> Daemon::recover() {
                      .clock = clock_,
                      .sessions = *sessions_,
                      .update = update_,
-                     .on_safe = [this] { loop_.post([] {}); }},  // the pass ends with a look at it
+                     .on_safe = [this] { loop_.post([] {}); }},  // wakes the loop for end_pass()
                     std::move(options));
   auto recovered = recovery.run();
   if (!recovered) return tl::unexpected(recovered.error());
@@ -261,7 +253,7 @@ process::StartResult<void> Daemon::recover() {
 }
 
 process::StartResult<void> Daemon::begin(StartTimes& times) {
-  // Before anybody can know our pid: a signal must not end us half-way.
+  // Before the pid is published, so that no signal ends the process in the middle of its start.
   handle_signals();
   ServerOptions options;
   options.first_connection = recovered_.report.last_connection + 1;
@@ -278,24 +270,26 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
                                Xen{.hypervisor = hypervisor_.get(), .rings = rings_.get()});
   server_->delivery().set_long_directories(config_.long_directories);
   checkpoints_ = std::make_unique<Checkpoints>(
-      Checkpoints::World{
-          .config = config_,
-          .env = directories_.env(),
-          .loop = loop_,
-          .server = *server_,
-          .journal = journal(),
-          .written = [this](Seq seq) { checkpoint_written(seq); },
-          .history_needs =
-              [this](Seq seq) { return history_moves() && history_->durable_seq() < seq; }},
+      Checkpoints::World{.config = config_,
+                         .env = directories_.env(),
+                         .loop = loop_,
+                         .server = *server_,
+                         .journal = journal(),
+                         .written = [this](Seq seq) { checkpoint_written(seq); },
+                         .history_needs =
+                             [this](Seq seq) {
+                               return history_ && history_->moves() &&
+                                      history_->durable_seq() < seq;
+                             }},
       store::CheckpointMeta{
-          .boot_id = boot_id_, .starts = start_number(), .history = recovered_.history_mark},
+          .boot_id = boot_id(), .starts = start_number(), .history = recovered_.history_mark},
       recovered_.report);
-  open_trace();  // after the accounts: what everybody has from before is no change
+  open_trace();  // after the accounts are made, so that recovered usage is not traced
   restore_rings();
   const store::Tree& tree = recovered_.head->tree();
   const bool is_empty = tree.node_count() == 1 && tree.root().generation() == 0;
   server_->begin_with([this, is_empty] {
-    return server_->record_start(boot_id_, start_number(), kVersion, recovered_.history_mark) &&
+    return server_->record_start(boot_id(), start_number(), kVersion, recovered_.history_mark) &&
            (!is_empty || make_initial_tree(*server_));
   });
   if (journal().failing()) {
@@ -328,7 +322,7 @@ void Daemon::start_history() {
   store::HistoryOptions options;
   options.repository = config_.history_dir();
   options.host = host_name();
-  options.boot_id = boot_id_;
+  options.boot_id = boot_id();
   options.version = std::string(kVersion);
   options.socket = config_.socket_path;
   options.redact = config_.redacted();
@@ -367,28 +361,16 @@ void Daemon::start_history() {
   }
 }
 
-ControlResult Daemon::order_of_history(ControlArgs args) {
-  if (args.empty()) return tl::unexpected(protocol::Error::kInval);
-  if (!history_) return "refused this daemon writes no history";
-  std::uint64_t number = 0;
-  const char* const end = args[0].data() + args[0].size();
-  const auto read = std::from_chars(args[0].data(), end, number);
-  if (args.size() == 1 && read.ec == std::errc{} && read.ptr == end) {
-    return history_->orders().answer(number).substr(0, protocol::kMaxPayload - 1);
-  }
-  return std::to_string(history_->orders().add({args.begin(), args.end()}));
-}
-
 void Daemon::add_control_commands() {
   Control& control = server_->control();
   control.add("vxs-history",
               {.parameters = "<number>|pin <name> <commit>|unpin <name>|redact <pattern>",
-               .run = [this](ControlArgs args) { return order_of_history(args); }});
+               .run = [this](ControlArgs args) { return order_history(history_.get(), args); }});
   add_log_commands(
       control, trace_, [this] { observer_.trace_changed(); }, stats_);
   control.add_status([this](std::string& text) {
     text += fmt::format("version: {}\npid: {}\nboot: {}\nstart: {}\n", kVersion, process_id(),
-                        boot_id_, start_number());
+                        boot_id(), start_number());
     text += fmt::format("state-dir: {}\njournal-dir: {}\njournal-budget: {}\ndurability: {}\n",
                         config_.state_dir, config_.journal_dir, config_.journal_budget_bytes,
                         config::durability_word(config_.durability));
@@ -408,7 +390,7 @@ void Daemon::add_control_commands() {
       text += config_.history ? "history: cannot be written\n" : "history: off\n";
       return;
     }
-    history_->publish_soon();  // who reads this looks at the history, or waits for it
+    history_->publish_soon();  // a client that asks for the status may be waiting for history
     const auto stats = history_->stats();
     text += fmt::format(
         "history: {}\nhistory-repository: {}\nhistory-seq: {}\nhistory-lag: {}\n"

@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,6 +15,7 @@
 #include "daemon/app/listener.hh"
 #include "daemon/app/own_directories.hh"
 #include "daemon/app/poison_bundles.hh"
+#include "daemon/app/reconfigure.hh"
 #include "daemon/app/recovery.hh"
 #include "daemon/app/start_times.hh"
 #include "daemon/history/history_thread.hh"
@@ -52,25 +52,20 @@ class Daemon {
       StartTimes& times, JournalLoss::EndProcess end, supervisor::Client* supervisor = nullptr,
       supervisor::Inheritance inheritance = {});
 
-  /// Writes the pid file, when it is lost and when another supervisor took over: signals go to the
-  /// supervisor's pid.
-  void on_replaced(std::function<void(pid_t)> tell) { tell_pid_ = std::move(tell); }
-
-  /// Reads the configuration again. `config_file` is the one that was read last, or empty.
-  using ReadAgain = std::function<tl::expected<config::Config, config::ConfigError>(
-      const std::string& config_file)>;
-  /// For SIGHUP. Without it only the trace file is opened again.
-  void on_hangup(ReadAgain read_again) { read_again_ = std::move(read_again); }
-  /// What SIGHUP does to settings. Between two requests only.
-  void read_configuration_again();
+  /// The parts that settings change.
+  [[nodiscard]] Reconfigured configurable();
   /// Clients that can be connected at once.
   [[nodiscard]] std::uint64_t room() const noexcept { return sessions_->room(); }
 
-  /// If this daemon dies, the next one starts with this configuration.
-  void keep_configuration();
-
+  /// What main() does for a daemon that serves.
+  struct Hooks {
+    /// Called when the file is lost and when another supervisor took over, because signals go to
+    /// the supervisor's pid.
+    std::function<void(pid_t)> write_pid_file;
+    std::function<void()> reload_configuration;  ///< at SIGHUP
+  };
   /// Serves until SIGTERM or SIGINT, then drains, writes a checkpoint and lets history catch up.
-  void run();
+  void run(Hooks hooks);
 
  private:
   Daemon(const config::Config& config, Listener& listener, JournalLoss::EndProcess end,
@@ -83,11 +78,9 @@ class Daemon {
   process::StartResult<void> begin(StartTimes& times);
   void handle_signals();
   void open_trace();
-  /// Rings and domains as they were, as far as they still exist.
+  /// Takes up the domains that still exist, and their rings.
   process::StartResult<void> recover_domains();
   void add_control_commands();
-  /// CONTROL vxs-history: gives the history thread an order, or says how one goes.
-  ControlResult order_of_history(ControlArgs args);
   void start_history();
   void hang_up();
 
@@ -105,18 +98,15 @@ class Daemon {
   void end_pass();
   void do_chores();
   void limit_guests();
-  void housekeeping();
-  /// Mends what clients and the next daemon need to find this one and its state.
+  void housekeeping(Interest& move_bases);
+  /// Makes socket, pid file and directories again if somebody removed them.
   void look_at_files();
   void write_journal_anew();
   void checkpoint_written(Seq seq);
-  /// False if guests need not wait for history: there is none, it rests, fails or is off, or it has
-  /// stood still for long.
-  [[nodiscard]] bool history_moves();
   /// Waits until all records are safe, and sends what depended on them. False: some are not safe in
   /// time.
   [[nodiscard]] bool answer_all();
-  /// For the supervisor, while the loop does not run.
+  /// Tells the supervisor that the daemon does not hang.
   void say_alive() {
     if (supervisor_ != nullptr) supervisor_->alive();
   }
@@ -132,15 +122,15 @@ class Daemon {
   process::StartResult<void> await_quorum();
   /// Takes what the replicator grants. Error, a phrase: this process has to end.
   [[nodiscard]] tl::expected<void, std::string> hear_replicator();
-  /// The same, and ends the process.
+  /// The same, but an error ends the process.
   void take_grant();
 
   // daemon_update.cc: handing over to another program.
   void prepare_updates();
-  /// Why there can be no live update now, as a text for the requester; empty: there can.
-  [[nodiscard]] std::string update_obstacle() const;
+  /// Error: why there can be no live update now, as a text for the requester.
+  [[nodiscard]] tl::expected<void, std::string> may_update() const;
   [[nodiscard]] tl::expected<UpdateNote, std::string> stop_for_update();
-  [[nodiscard]] std::optional<std::string> come_to_rest();
+  [[nodiscard]] tl::expected<void, std::string> come_to_rest();
 
   /// Sockets act for a domain that is not the control domain (A4).
   [[nodiscard]] bool is_split() const noexcept { return !domains_.sockets_privileged(); }
@@ -162,19 +152,13 @@ class Daemon {
   Domains domains_;
   EventLoop loop_;
   std::vector<Interest> signals_;
-  Interest pins_;
-  Interest wake_;
-  std::optional<std::int64_t> wake_at_;  ///< when wake_ fires
-  std::string boot_id_;
+  Alarm wake_;  ///< ends the pauses of guests
   JournalLoss journal_loss_;
   UpdateStart update_;
-  std::function<void(pid_t)> tell_pid_;
-  ReadAgain read_again_;
-  process::Descriptor configuration_;  ///< as the supervisor keeps it
+  Hooks hooks_;
   std::unique_ptr<Sessions> sessions_;
   RecoveredState recovered_;
-  std::unique_ptr<Grant> grant_;  ///< none unless durability is quorum
-  Interest grants_;
+  std::unique_ptr<Grant> grant_;            ///< none unless durability is quorum
   std::unique_ptr<Hypervisor> hypervisor_;  ///< none without Xen
   std::unique_ptr<LiveUpdater> updater_;
   std::unique_ptr<Server> server_;
@@ -183,8 +167,6 @@ class Daemon {
   std::unique_ptr<Checkpoints> checkpoints_;
   std::unique_ptr<HistoryThread> history_;  ///< none: no history is written
   bool chores_due_ = true;                  ///< do_chores() at the end of this pass
-  Seq history_seen_ = 0;                    ///< how far it was when history_moves() looked last
-  std::int64_t history_moved_us_ = 0;       ///< when it was seen to move
   bool stopping_ = false;
 };
 

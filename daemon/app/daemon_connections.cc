@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 #include <sys/wait.h>
 
+#include <cassert>
 #include <utility>
 
 #include "daemon/app/daemon.hh"
@@ -16,7 +17,7 @@ namespace {
 /// How the daemon before ended.
 std::string describe_end(const supervisor::Inheritance& inheritance) {
   if (inheritance.update == supervisor::UpdateRole::kTrial) return "a live update";
-  // Another supervisor's, or another program's. Nobody waited for its end.
+  // There is no exit status, because that daemon was not a child of this supervisor.
   if (inheritance.starts == 1) return "the end of another supervisor, or a hot swap";
   const int status = inheritance.previous_status;
   if (WIFSIGNALED(status)) return fmt::format("a death of signal {}", WTERMSIG(status));
@@ -49,9 +50,10 @@ process::StartResult<void> Daemon::open_connections(supervisor::Inheritance& inh
   return {};
 }
 
-/// REQUIRES that this start is not recorded yet: then what the last daemon saved is used once, and
-/// never for a state that went on since.
+/// REQUIRES that this start is not recorded yet, so that what the last daemon saved is used once,
+/// and never for a state that has changed since.
 void Daemon::restore_rings() {
+  assert(recovered_.report.rings.empty() || journal().last_seq() == recovered_.report.last_seq);
   const std::string saved = std::exchange(recovered_.report.rings, {});
   const auto restored = sessions_->keep_area(saved, recovered_.report.last_seq);
   if (!restored) {
@@ -110,7 +112,7 @@ void Daemon::start_supervisor_client() {
   };
   const auto replaced = [this] {
     spdlog::info("supervisor {} took over", supervisor_->supervisor_pid());
-    if (tell_pid_) tell_pid_(supervisor_->supervisor_pid());
+    hooks_.write_pid_file(supervisor_->supervisor_pid());
   };
   supervisor_->start(loop_, {.accepted = accepted, .died = {}, .replaced = replaced});
 }

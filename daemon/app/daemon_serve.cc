@@ -2,7 +2,6 @@
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <chrono>
 #include <thread>
 #include <utility>
@@ -18,18 +17,21 @@ constexpr std::int64_t kLookAtFilesUs = 2'000'000;
 /// While open transactions pin too much memory.
 constexpr std::int64_t kPinsUs = 10'000;
 constexpr std::int64_t kHistoryPatienceMs = 5000;
-/// One sync takes 12 s on a disk that others fill.
-constexpr std::int64_t kHistoryStillUs = 30'000'000;
 constexpr std::int64_t kSyncPatienceUs = 2'000'000;
 /// For guests to read their replies, and to end what they have begun, before a stop.
 constexpr std::int64_t kRingPatienceUs = 200'000;
 
 }  // namespace
 
-void Daemon::run() {
+void Daemon::run(Hooks hooks) {
+  hooks_ = std::move(hooks);
+  Interest move_bases;
+  move_bases = loop_.timer([this, &move_bases] {
+    if (server_->move_old_bases()) move_bases.enable_after(kPinsUs);
+  });
   Interest often;
-  often = loop_.timer([this, &often] {
-    housekeeping();
+  often = loop_.timer([this, &often, &move_bases] {
+    housekeeping(move_bases);
     often.enable_after(kHousekeepingUs);
   });
   often.enable_after(kHousekeepingUs);
@@ -39,20 +41,13 @@ void Daemon::run() {
     files.enable_after(kLookAtFilesUs);
   });
   files.enable_after(kLookAtFilesUs);
-  pins_ = loop_.timer([this] {
-    if (server_->move_old_bases()) pins_.enable_after(kPinsUs);
-  });
-  wake_ = loop_.timer([this] {
-    wake_at_.reset();
-    server_->wake();
-  });
 
-  history_moved_us_ = clock_.monotonic_us();
   if (history_) history_->start(recovered_.history);
   if (supervisor_ != nullptr) start_supervisor_client();
+  Interest grants;
   if (grant_) {
-    grants_ = loop_.readable(grant_->fd(), [this] { take_grant(); });
-    grants_.enable();
+    grants = loop_.readable(grant_->fd(), [this] { take_grant(); });
+    grants.enable();
   }
   sockets_->start();
   look_at_files();
@@ -65,17 +60,21 @@ void Daemon::run() {
   if (supervisor_ != nullptr) supervisor_->release(std::string(supervisor::kConfigurationName));
 }
 
+/// One turn of the main loop: reads requests, carries them out, and sends the replies.
 void Daemon::one_pass() {
   const bool busy =
       sockets_->has_backlog() || (rings_ && rings_->has_backlog()) || server_->has_more_work();
+  // Requests on sockets are read and carried out in here: the loop sleeps unless `busy`, and then
+  // calls SocketServer::on_readable() for each client that sent bytes. For guests it calls
+  // RingServer::on_events(), which only puts their rings into the backlog.
   loop_.run_once(busy);
-  sockets_->serve_backlog();
+  sockets_->serve_backlog();  // carries out the requests that did not fit into a client's turn
   if (rings_) {
     // Answers leave first, because the next request of a guest may take a millisecond or two.
     if (rings_->begins_slowly()) end_pass();
-    rings_->serve_backlog();
+    rings_->serve_backlog();  // reads guests' requests and carries them out
   }
-  end_pass();
+  end_pass();  // replies and events leave
   if (rings_) limit_guests();
   if (journal().wants_preparation()) journal().prepare();
   if (chores_due_) do_chores();
@@ -105,16 +104,14 @@ void Daemon::do_chores() {
 void Daemon::limit_guests() {
   server_->apply_pauses();
   const auto next = server_->next_wake_us();
-  if (!next || (wake_at_ && *wake_at_ <= *next)) return;
-  wake_at_ = next;
-  wake_.enable_after(std::max<std::int64_t>(*next - clock_.monotonic_us(), 0));
+  if (next && !wake_.fires_by(*next)) wake_.set(*next, clock_.monotonic_us());
 }
 
-void Daemon::housekeeping() {
+void Daemon::housekeeping(Interest& move_bases) {
   say_alive();
-  if (server_->tick()) pins_.enable_after(kPinsUs);
+  if (server_->tick()) move_bases.enable_after(kPinsUs);
   if (!journal().failing()) journal_loss_.forget_former();
-  if (history_ && !history_moves()) server_->accounts().history_reached(journal().last_seq());
+  if (history_ && !history_->moves()) server_->accounts().history_reached(journal().last_seq());
   // Guests may wait for the room that records take until history has them.
   if (history_ && server_->accounts().journal_is_short()) history_->publish_soon();
   checkpoints_->start_if_due();
@@ -127,8 +124,8 @@ void Daemon::look_at_files() {
     const process::Descriptor former = listener_.look();
     if (former) sockets_->listen_on(listener_.fd());
   }
-  if (tell_pid_ && !config_.pid_file.empty() && !directories_.env().exists(config_.pid_file)) {
-    tell_pid_(supervisor_ != nullptr ? supervisor_->supervisor_pid() : ::getpid());
+  if (!config_.pid_file.empty() && !directories_.env().exists(config_.pid_file)) {
+    hooks_.write_pid_file(supervisor_ != nullptr ? supervisor_->supervisor_pid() : ::getpid());
   }
   directories_.look(journal());
 }
@@ -147,7 +144,7 @@ void Daemon::checkpoint_written(Seq seq) {
   // Writes never fail because of history: records that it did not take in time become one commit.
   // As long as history moves guests wait for it, and only others can use up the rest of the budget.
   const std::uint64_t budget = config_.journal_budget_bytes;
-  const bool short_of_room = journal().bytes() > (history_moves() ? budget / 8 * 7 : budget / 2);
+  const bool short_of_room = journal().bytes() > (history_->moves() ? budget / 8 * 7 : budget / 2);
   if (short_of_room && history_->durable_seq() < seq) {
     spdlog::error(
         "history lags behind (Seq {} of {}) and the journal's budget is nearly used up: "
@@ -155,15 +152,6 @@ void Daemon::checkpoint_written(Seq seq) {
         history_->durable_seq(), journal().last_seq(), seq);
     journal().history_done(seq);
   }
-}
-
-bool Daemon::history_moves() {
-  if (!history_ || history_->failing() || history_->off()) return false;
-  const std::int64_t now = clock_.monotonic_us();
-  const Seq durable = history_->durable_seq();
-  if (durable != history_seen_ || durable >= journal().safe_seq()) history_moved_us_ = now;
-  history_seen_ = durable;
-  return now - history_moved_us_ < kHistoryStillUs;
 }
 
 /// Ends the process after the journal lost records. No client has had a reply that depends on these

@@ -12,30 +12,34 @@ constexpr std::int64_t kHistoryMs = 200;
 
 }  // namespace
 
-std::string Daemon::update_obstacle() const {
+tl::expected<void, std::string> Daemon::may_update() const {
   if (!sessions_->outlive_process()) {
-    return "Connections are volatile and would end. Start the daemon in its daemon form or under "
-           "vxenstored-supervise, with --connections kept.";
+    return tl::make_unexpected(
+        "Connections are volatile and would end. Start the daemon in its daemon form or under "
+        "vxenstored-supervise, with --connections kept.");
   }
-  if (!supervisor_->connected()) return "The supervisor died: nobody could start the new program.";
+  if (!supervisor_->connected())
+    return tl::make_unexpected("The supervisor died: nobody could start the new program.");
   if (journal().failing()) {
-    return "The journal cannot be written: the new program would not know the state.";
+    return tl::make_unexpected(
+        "The journal cannot be written: the new program would not know the state.");
   }
   if (directories_.is_lost(journal())) {
-    return "Somebody removed the journal: the new program would not find the state. Try again in a "
-           "few seconds.";
+    return tl::make_unexpected(
+        "Somebody removed the journal: the new program would not find the state. Try again in a "
+        "few seconds.");
   }
   return {};
 }
 
-/// The state's part of the note to the new program.
+/// Answers all that was carried out. Returns the state's part of the note to the new program.
 tl::expected<UpdateNote, std::string> Daemon::stop_for_update() {
   UpdateNote note;
   note.stopped_us = clock_.monotonic_us();
   if (!answer_all()) {
     return tl::unexpected(std::string("The journal's last records did not become safe in time."));
   }
-  if (auto obstacle = update_obstacle(); !obstacle.empty()) return tl::unexpected(obstacle);
+  if (const auto may = may_update(); !may) return tl::unexpected(may.error());
   note.seq = journal().last_seq();
   note.tree_hash = recovered_.head->tree().state_hash();
   note.system_hash = store::state_hash(domains_.state());
@@ -45,7 +49,7 @@ tl::expected<UpdateNote, std::string> Daemon::stop_for_update() {
 void Daemon::prepare_updates() {
   updater_ = std::make_unique<LiveUpdater>(
       server_->live_update(), supervisor_, config_.update_timeout,
-      LiveUpdater::Hooks{.obstacle = [this] { return update_obstacle(); },
+      LiveUpdater::Hooks{.may_update = [this] { return may_update(); },
                          .checkpoint_busy = [this] { return checkpoints_->busy(); },
                          .start_checkpoint = [this] { return checkpoints_->start(); },
                          .stop = [this] { return stop_for_update(); },
@@ -61,14 +65,14 @@ void Daemon::prepare_updates() {
       .supervisor = *supervisor_,
       .hypervisor = hypervisor_.get(),
       .rings = rings_.get(),
-      .obstacle = [this] { return update_obstacle(); },
+      .may_update = [this] { return may_update(); },
       .come_to_rest = [this] { return come_to_rest(); },
       .meta = [this](Seq seq) { return checkpoints_->meta(seq, true); },
       .empty_tree = [this] { return initial_tree(stats_, perms_, config_.control_domid); }}));
 }
 
-/// The C daemon knows nothing of what was read ahead, so all of it is answered.
-std::optional<std::string> Daemon::come_to_rest() {
+/// Answers every request that was read, because the C daemon would not know of it.
+tl::expected<void, std::string> Daemon::come_to_rest() {
   const auto until = clock_.monotonic_us() + kBacklogUs;
   sockets_->drain();
   while ((sockets_->has_backlog() || (rings_ && rings_->has_backlog()) ||
@@ -82,10 +86,11 @@ std::optional<std::string> Daemon::come_to_rest() {
   }
   stop_reading();
   finish_rings();
-  if (!answer_all()) return "the journal's last records did not become safe in time";
+  if (!answer_all())
+    return tl::make_unexpected("the journal's last records did not become safe in time");
   // History may be behind: it reads the rest from the journal when vxenstored runs here again.
   if (history_) history_->stop(kHistoryMs, [this] { say_alive(); });
-  return std::nullopt;
+  return {};
 }
 
 }  // namespace vxs::daemon

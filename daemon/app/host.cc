@@ -7,10 +7,12 @@
 
 namespace vxs::daemon {
 
-std::string boot_id() {
-  std::ifstream file("/proc/sys/kernel/random/boot_id");
-  std::string id;
-  if (!std::getline(file, id) || id.empty()) return "unknown";
+const std::string& boot_id() {
+  static const std::string id = [] {
+    std::ifstream file("/proc/sys/kernel/random/boot_id");
+    std::string line;
+    return std::getline(file, line) && !line.empty() ? line : "unknown";
+  }();
   return id;
 }
 

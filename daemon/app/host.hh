@@ -5,8 +5,8 @@
 
 namespace vxs::daemon {
 
-/// /proc/sys/kernel/random/boot_id, or "unknown".
-[[nodiscard]] std::string boot_id();
+/// /proc/sys/kernel/random/boot_id, or "unknown". The first call reads it.
+[[nodiscard]] const std::string& boot_id();
 /// gethostname(), or "localhost".
 [[nodiscard]] std::string host_name();
 [[nodiscard]] int process_id();

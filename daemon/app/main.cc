@@ -22,6 +22,7 @@
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/listener.hh"
+#include "daemon/app/reconfigure.hh"
 #include "daemon/app/start_times.hh"
 #include "daemon/host/config/options.hh"
 #include "daemon/host/logging/log.hh"
@@ -83,9 +84,27 @@ class Configuration {
   [[nodiscard]] tl::expected<config::Config, config::EarlyExit> read() const {
     return config::parse_config(argc_, argv_, environment_);
   }
-  [[nodiscard]] tl::expected<config::Config, config::ConfigError> read_again(
-      const std::string& file) const {
-    return config::parse_config_again(argc_, argv_, environment_, file);
+  /// If this daemon dies, the next one starts with `config`.
+  void keep(const config::Config& config, supervisor::Client* supervisor) {
+    if (supervisor == nullptr) return;
+    if (auto kept = daemon::keep_configuration(*supervisor, config)) kept_ = std::move(kept);
+  }
+  /// Reads the file again and makes it take effect. Between two requests only.
+  void reload(const daemon::Reconfigured& parts, supervisor::Client* supervisor) {
+    const auto next =
+        config::parse_config_again(argc_, argv_, environment_, parts.config.config_file);
+    if (!next) {
+      spdlog::error(
+          "configuration: {}; nothing of it was taken over, and the daemon goes on with what it "
+          "had: mend it, and send SIGHUP",
+          next.error().text);
+      return;
+    }
+    if (next->config_file.empty()) return;  // there is none
+    parts.config.config_file = next->config_file;
+    parts.config.config_text = next->config_text;
+    keep(parts.config, supervisor);  // first, so that a value logged as new survives a crash
+    daemon::reconfigure(parts, *next);
   }
   /// As if that were the file.
   [[nodiscard]] tl::expected<config::Config, config::ConfigError> with(
@@ -113,6 +132,7 @@ class Configuration {
   int argc_;
   char** argv_;
   config::Environment environment_;
+  process::Descriptor kept_;  ///< what keep() gave to the supervisor
 };
 
 int say(const config::EarlyExit& exit) {
@@ -146,9 +166,8 @@ int refuse(const Configuration& configuration, const config::EarlyExit& exit) {
 
 /// From here on errors go through `startup`, which tells the parent that waits (I5). `read`: what
 /// the configuration is now, or why it is none.
-int serve(const Configuration& configuration,
-          const tl::expected<config::Config, config::EarlyExit>& read, process::Startup& startup,
-          daemon::StartTimes& times) {
+int serve(Configuration& configuration, const tl::expected<config::Config, config::EarlyExit>& read,
+          process::Startup& startup, daemon::StartTimes& times) {
   std::optional<process::LargePages> large_pages(std::in_place);
   process::Descriptor trial;
   const bool in_daemon_form = process::supervisor_in_daemon_form();
@@ -203,9 +222,10 @@ int serve(const Configuration& configuration,
     instance = std::get<process::Instance>(*std::move(beside));
   }
   if (!instance) return fail(instance.error().text);
-  if (!instance->no_state().empty() && config.history) {
+  if (!instance->state_lock() && config.history) {
     config.history = false;
-    spdlog::error("{}: no history is written until the next start", instance->no_state());
+    spdlog::error("{}: no history is written until the next start",
+                  instance->state_lock().error().text);
   }
   spdlog::info("{}", xen.sentence);
   for (const auto& lost : instance->lost()) {
@@ -241,13 +261,13 @@ int serve(const Configuration& configuration,
   const auto publish = [&](pid_t pid) { return instance->publish_pid(pid); };
   const auto published = publish(supervisor != nullptr ? supervisor->supervisor_pid() : ::getpid());
   if (!published) return fail(published.error().text);
-  (*daemon)->on_replaced([&](pid_t pid) {
+  const auto write_pid_file = [&](pid_t pid) {
     if (const auto told = publish(pid); !told) spdlog::warn("{}", told.error().text);
-  });
-  (*daemon)->on_hangup([&](const std::string& file) { return configuration.read_again(file); });
-  (*daemon)->keep_configuration();
+  };
+  const auto reload = [&] { configuration.reload((*daemon)->configurable(), supervisor); };
+  configuration.keep((*daemon)->configurable().config, supervisor);
   // The log says what is not taken over, and why.
-  if (!read || read->config_text != config.start_text) (*daemon)->read_configuration_again();
+  if (!read || read->config_text != config.start_text) reload();
   // READY first: under Type=notify the parent that succeed() releases must not be gone before it.
   if (supervisor != nullptr) {
     if (in_daemon_form) process::standard_descriptors_to_null();
@@ -262,7 +282,7 @@ int serve(const Configuration& configuration,
   large_pages.reset();
   times.mark("ready");
   spdlog::info("serving at {}, {}", config.socket_path, times.sentence());
-  (*daemon)->run();
+  (*daemon)->run({.write_pid_file = write_pid_file, .reload_configuration = reload});
   (void)manager.tell("STOPPING=1");
   if (supervisor != nullptr) {
     for (const auto& lock : instance->locks()) supervisor->release(lock.first);
@@ -423,7 +443,7 @@ int main(int argc, char** argv) {
     argc = static_cast<int>(words.size());
     argv = words.data();
   }
-  const Configuration configuration(argc, argv);
+  Configuration configuration(argc, argv);
   const auto config = configuration.read();
   // For programs that are started later with the same words, when this process has left the
   // directory.

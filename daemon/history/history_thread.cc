@@ -60,6 +60,7 @@ HistoryThread::~HistoryThread() {
 }
 
 void HistoryThread::start(HistoryBeginning beginning) {
+  moved_at_ = std::chrono::steady_clock::now();
   beginning_ = beginning;
   const process::SignalsBlocked blocked;
   thread_ = std::thread([this] { run(); });
@@ -115,6 +116,15 @@ bool HistoryThread::sleep(std::int64_t milliseconds) {
   std::unique_lock lock(mutex_);
   wake_.wait_for(lock, std::chrono::milliseconds(milliseconds), [this] { return is_stopping(); });
   return !stopping_;
+}
+
+bool HistoryThread::moves() {
+  constexpr std::chrono::seconds kStill(30);  // one sync takes 12 s on a disk that others fill
+  if (failing() || off()) return false;
+  const auto now = std::chrono::steady_clock::now();
+  const Seq durable = durable_seq();
+  if (std::exchange(seen_, durable) != durable || durable >= journal_.safe_seq()) moved_at_ = now;
+  return now - moved_at_ < kStill;
 }
 
 void HistoryThread::publish_soon() {

@@ -98,6 +98,10 @@ class HistoryThread {
   /// What an operator asks of it. Main thread.
   [[nodiscard]] HistoryOrders& orders() noexcept { return orders_; }
 
+  /// False if nobody should wait for history: it rests, fails or is off, or it has stood still for
+  /// long. Main thread, after start().
+  [[nodiscard]] bool moves();
+
   // Any thread.
   [[nodiscard]] Seq durable_seq() const noexcept {
     return durable_.load(std::memory_order_relaxed);
@@ -197,15 +201,19 @@ class HistoryThread {
   HistoryOrders orders_;
   std::atomic<bool> abandoned_{false};  ///< patience is over: end at the next record
 
+  // Of the main thread, for moves().
+  Seq seen_ = 0;  ///< durable_seq() at the last call
+  std::chrono::steady_clock::time_point moved_at_;
+
   // Of the thread.
   store::HistoryOptions options_;
   store::PermTable perms_;
   HistoryBeginning beginning_;
   std::unique_ptr<HistoryDeaths> deaths_;  ///< none: nothing is counted
   bool is_written_anew_ = false;           ///< the next writer goes on at once
-  std::string_view skip_;                  ///< why the next records are not to be read; "": they are
-  Seq rested_to_ = 0;                      ///< the journal's last record when there was room again
-  std::optional<HistorySnapshot> tree_;    ///< pinned until unpin_tree()
+  std::string_view skip_;                ///< why the next records are not to be read; "": they are
+  Seq rested_to_ = 0;                    ///< the journal's last record when there was room again
+  std::optional<HistorySnapshot> tree_;  ///< pinned until unpin_tree()
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;

@@ -1,10 +1,13 @@
 // The main thread's event loop: libevent behind a few owners.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <utility>
 #include <vector>
 
 struct event;
@@ -66,6 +69,27 @@ class EventLoop {
   Interest wake_;
   std::mutex mutex_;
   std::vector<Callback> posted_;
+};
+
+/// A timer that knows when it fires. Times are µs of one monotonic clock.
+class Alarm {
+ public:
+  Alarm(EventLoop& loop, EventLoop::Callback ring)
+      : timer_(loop.timer([this, ring = std::move(ring)] {
+          at_us_.reset();
+          ring();
+        })) {}
+  Alarm(Alarm&&) = delete;
+
+  [[nodiscard]] bool fires_by(std::int64_t us) const noexcept { return at_us_ && *at_us_ <= us; }
+  void set(std::int64_t at_us, std::int64_t now_us) {
+    at_us_ = at_us;
+    timer_.enable_after(std::max<std::int64_t>(at_us - now_us, 0));
+  }
+
+ private:
+  Interest timer_;
+  std::optional<std::int64_t> at_us_;
 };
 
 }  // namespace vxs::daemon

@@ -10,18 +10,18 @@ using protocol::Error;
 namespace {
 
 /// The number of watches before their memory (B9).
-std::optional<Error> refused_by_quota(const Connection& connection, std::size_t bytes) {
-  if (!connection.account) return std::nullopt;
+tl::expected<void, Error> check_watch_quotas(const Connection& connection, std::size_t bytes) {
+  if (!connection.account) return {};
   Account& account = *connection.account;
   if (!account.fits(config::Quota::kWatches, 1)) {
     account.hit(config::Quota::kWatches);
-    return Error::kNospc;
+    return tl::unexpected(Error::kNospc);
   }
   if (!account.fits(config::Quota::kMemory, bytes)) {
     account.hit(config::Quota::kMemory);
-    return Error::kNomem;
+    return tl::unexpected(Error::kNomem);
   }
-  return std::nullopt;
+  return {};
 }
 
 const store::Watch* find_watch(const Server& server, const Connection& connection,
@@ -56,8 +56,8 @@ Reply handle_watch(Server& server, const Request& request) {
   if (!path) return reply_error(path.error());
   // The depth is not compared.
   if (find_watch(server, connection, *path, token) != nullptr) return reply_error(Error::kExist);
-  if (const auto refused = refused_by_quota(connection, path->size() + token.size())) {
-    return reply_error(*refused);
+  if (const auto fits = check_watch_quotas(connection, path->size() + token.size()); !fits) {
+    return reply_error(fits.error());
   }
   Reply reply =
       record(server, store::WatchAdded{.connection = connection.id(),

@@ -105,9 +105,9 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
   }
   // The session goes on, as it does in the C daemon.
   if (order.version && (*order.version < 1 || *order.version > 2)) return kVersionNotSupported;
-  if (auto refused = host_->begin(order)) {
+  if (auto begun = host_->begin(order); !begun) {
     session_.reset();
-    return std::move(*refused);
+    return std::move(begun.error());
   }
   parked_ = header;
   requester.wait_for(Connection::Wait::kCompletion);

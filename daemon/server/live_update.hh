@@ -39,9 +39,9 @@ class UpdateHost {
   enum class File : std::uint8_t { kGood, kNotAccessible, kNotExecutable };
   /// For `-f`.
   [[nodiscard]] virtual File look_at(const std::string& file) = 0;
-  /// For `-s`. A text: refused, and nothing changed. Nothing: it is under way, the request stays
-  /// unanswered until LiveUpdate::finish() or the end of the process.
-  [[nodiscard]] virtual std::optional<std::string> begin(const UpdateOrder& order) = 0;
+  /// For `-s`. The request stays unanswered until LiveUpdate::finish() or the end of the process.
+  /// Error: why the update was refused; nothing has changed.
+  [[nodiscard]] virtual tl::expected<void, std::string> begin(const UpdateOrder& order) = 0;
   /// What begin() began is to be given up: `-a`, or the requester is gone.
   virtual void cancel() = 0;
   /// The outcome of an update by the process before was told (set_outcome()).

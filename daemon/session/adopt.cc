@@ -34,45 +34,48 @@ bool sane_stream(std::uint64_t begin, std::uint64_t used, std::uint64_t end, std
          place <= limit * kRegionFactor - (end - begin);
 }
 
-/// What cannot be true in a slot; nullptr: it may be.
-const char* flaw(const Control& control, std::uint32_t state, const Geometry& geometry) noexcept {
+/// Error: the part of the slot that is damaged.
+tl::expected<void, const char*> check_slot(const Control& control, std::uint32_t state,
+                                           const Geometry& geometry) noexcept {
   const bool socket = state == static_cast<std::uint32_t>(SessionKind::kSocket);
-  if (!socket && state != static_cast<std::uint32_t>(SessionKind::kRing)) return "its state";
-  if (control.kind != state || control.domid > 0xFFFF) return "who it is";
-  if (control.selector > 1) return "its selector";
+  if (!socket && state != static_cast<std::uint32_t>(SessionKind::kRing))
+    return tl::make_unexpected("its state");
+  if (control.kind != state || control.domid > 0xFFFF) return tl::make_unexpected("who it is");
+  if (control.selector > 1) return tl::make_unexpected("its selector");
   const Set& set = session_layout::published(control);
-  if (!sane_input(control, set)) return "its input";
+  if (!sane_input(control, set)) return tl::make_unexpected("its input");
   const std::uint64_t left =
       socket && control.send_at == control.out_sent ? control.send.msg_len : std::uint64_t{0};
   if (control.out_sent > kMaxPosition ||
       !sane_stream(set.out_begin, control.out_sent, set.out_end, set.out_origin,
                    geometry.output_limit) ||
       left > set.out_end - control.out_sent) {
-    return "its output";
+    return tl::make_unexpected("its output");
   }
   if (!sane_stream(set.log_begin, set.log_begin, set.log_end, set.log_origin, geometry.log_limit)) {
-    return "its transactions";
+    return tl::make_unexpected("its transactions");
   }
-  return nullptr;
+  return {};
 }
 
-const char* flaw(const Header& header, std::uint64_t size) noexcept {
-  if (header.magic != session_layout::kMagic) return "not a session area";
+tl::expected<void, const char*> check_header(const Header& header, std::uint64_t size) noexcept {
+  if (header.magic != session_layout::kMagic) return tl::make_unexpected("not a session area");
   if (header.version < session_layout::kOldestVersion ||
       header.version > session_layout::kVersion || header.control_size != sizeof(Control)) {
-    return "of another layout";
+    return tl::make_unexpected("of another layout");
   }
   if (header.checksum != session_layout::checksum(header) || header.slots == 0 ||
       header.slots > session_layout::kMaxSlots) {
-    return "damaged header";
+    return tl::make_unexpected("damaged header");
   }
   for (const std::uint64_t limit : {header.output_limit, header.log_limit}) {
     if (limit < session_layout::kMinLimit || limit > session_layout::kMaxLimit)
-      return "damaged header";
+      return tl::make_unexpected("damaged header");
   }
   const Geometry geometry{
       .slots = header.slots, .output_limit = header.output_limit, .log_limit = header.log_limit};
-  return geometry.size() == size ? nullptr : "of another size";
+  if (geometry.size() != size) return tl::make_unexpected("of another size");
+  return {};
 }
 
 }  // namespace
@@ -80,10 +83,10 @@ const char* flaw(const Header& header, std::uint64_t size) noexcept {
 tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::adopt(process::Descriptor fd) {
   auto file = AreaFile::adopt(std::move(fd));
   if (!file) return tl::make_unexpected(std::move(file).error());
-  const char* wrong = file->size() < sizeof(Header)
-                          ? "not a session area"
-                          : flaw(*reinterpret_cast<const Header*>(file->at(0)), file->size());
-  if (wrong != nullptr) return tl::make_unexpected(fmt::format("session area: {}", wrong));
+  const auto sane = file->size() < sizeof(Header)
+                        ? tl::make_unexpected("not a session area")
+                        : check_header(*reinterpret_cast<const Header*>(file->at(0)), file->size());
+  if (!sane) return tl::make_unexpected(fmt::format("session area: {}", sane.error()));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
   area->file_.leave_out_of_dumps(area->geometry().data(0));
   area->slots_.resize(area->header().slots);
@@ -101,14 +104,15 @@ void SessionArea::adopt_slots() {
     const std::uint32_t state = states()[index];
     if (state == kFree) continue;
     const auto& control = *reinterpret_cast<const Control*>(file_.at(where.block(index)));
-    const char* wrong = flaw(control, state, where);
-    if (wrong == nullptr && !seen.insert(control.connection).second) wrong = "its connection's id";
-    if (wrong == nullptr) {
+    auto sane = check_slot(control, state, where);
+    if (sane && !seen.insert(control.connection).second)
+      sane = tl::make_unexpected("its connection's id");
+    if (sane) {
       slot(index).take_up();
       ++open_;
     } else {
       damage_.push_back(fmt::format("slot {} (connection {}, descriptor client-{}): {} is damaged",
-                                    index, control.connection, control.descriptor, wrong));
+                                    index, control.connection, control.descriptor, sane.error()));
       session_layout::store_word(states()[index], kFree);
     }
   }

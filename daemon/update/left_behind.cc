@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <optional>
 #include <system_error>
 #include <vector>
 
@@ -29,17 +30,17 @@ std::string left_file(const std::string& name) {
   return std::string(rundir != nullptr ? rundir : "/var/run/xenstored") + "/" + name;
 }
 
-std::optional<std::string> check_socket(int fd, bool listening) {
+tl::expected<void, std::string> check_socket(int fd, bool listening) {
   const std::string name = "descriptor " + std::to_string(fd);
   const auto domain = option_of(fd, SO_DOMAIN);
-  if (!domain) return name + " is no socket: " + std::strerror(errno);
+  if (!domain) return tl::unexpected(name + " is no socket: " + std::strerror(errno));
   if (domain != AF_UNIX || option_of(fd, SO_TYPE) != SOCK_STREAM) {
-    return name + " is no stream socket of this machine";
+    return tl::unexpected(name + " is no stream socket of this machine");
   }
   if ((option_of(fd, SO_ACCEPTCONN) != 0) != listening) {
-    return name + (listening ? " does not listen" : " listens");
+    return tl::unexpected(name + (listening ? " does not listen" : " listens"));
   }
-  return std::nullopt;
+  return {};
 }
 
 void make_ours(int fd) {

@@ -1,7 +1,6 @@
 // What another program left to this process when it became us: its files and descriptors.
 #pragma once
 
-#include <optional>
 #include <set>
 #include <string>
 
@@ -13,9 +12,8 @@ namespace vxs::swap {
 /// $XENSTORED_RUNDIR, or in /var/run/xenstored, whatever our own files say.
 [[nodiscard]] std::string left_file(const std::string& name);
 
-/// Null if `fd` is an open unix stream socket that is connected (or `listening`); else what is
-/// wrong with it.
-[[nodiscard]] std::optional<std::string> check_socket(int fd, bool listening);
+/// Checks that `fd` is an open unix stream socket that is connected (or `listening`).
+[[nodiscard]] tl::expected<void, std::string> check_socket(int fd, bool listening);
 
 /// What the supervisor wants of every descriptor it keeps: close-on-exec, and not blocking.
 void make_ours(int fd);

@@ -20,8 +20,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// Of a process that has handed over. Not 0: should the supervisor not have got the order, it has
-/// to start us again.
+/// The exit status after handing over. It is not 0, so that a supervisor that missed the order
+/// starts this program again.
 constexpr int kHandedOver = 75;
 
 std::vector<std::string> split_words(std::string_view line) {
@@ -52,39 +52,40 @@ UpdateHost::File LiveUpdater::look_at(const std::string& file) {
   return executable ? File::kGood : File::kNotExecutable;
 }
 
-std::optional<std::string> LiveUpdater::begin(const UpdateOrder& order) {
-  // It may be another file by now, also one at which an open would wait.
+tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
+  // O_NONBLOCK, because the file may have been replaced by a FIFO since -f.
   process::Descriptor program(::open(order.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  if (!program) return "File not accessible.";
+  if (!program) return tl::make_unexpected("File not accessible.");
   struct stat status {};
   if (::fstat(program.get(), &status) != 0 || !S_ISREG(status.st_mode)) {
-    return "File not executable.";
+    return tl::make_unexpected("File not executable.");
   }
   const auto note = process::read_elf_note(program.get());
   spdlog::info("live update to {} ({})", protocol::escaped(order.file),
                note ? "a vxenstored" : "another program");
   if (!note) {
     if (swap_ == nullptr) {
-      return "The file is no vxenstored, and handing over to another xenstored is not available.";
+      return tl::make_unexpected(
+          "The file is no vxenstored, and handing over to another xenstored is not available.");
     }
-    auto refused = swap_->begin(order, std::move(program));
-    swapping_ = !refused;
+    auto begun = swap_->begin(order, std::move(program));
+    swapping_ = begun.has_value();
     if (swapping_) hooks_.ask_for_pass();
-    return refused;
+    return begun;
   }
   if (note->state_format < kOwnElfNote.state_format) {
-    return fmt::format(
+    return tl::unexpected(fmt::format(
         "The file is an older vxenstored: it knows state of format {}, and this one's is {}.",
-        note->state_format, kOwnElfNote.state_format);
+        note->state_format, kOwnElfNote.state_format));
   }
   if (note->session_area < kOwnElfNote.session_area ||
       note->oldest_session_area > kOwnElfNote.session_area) {
-    return fmt::format(
+    return tl::unexpected(fmt::format(
         "The file is {} vxenstored: it cannot take up the connections of this one. Stop the daemon "
         "and start the new one instead.",
-        note->session_area < kOwnElfNote.session_area ? "an older" : "a newer");
+        note->session_area < kOwnElfNote.session_area ? "an older" : "a newer"));
   }
-  if (auto obstacle = hooks_.obstacle(); !obstacle.empty()) return obstacle;
+  if (auto may = hooks_.may_update(); !may) return may;
   order_ = order;
   program_ = std::move(program);
   same_formats_ = note->state_format == kOwnElfNote.state_format &&
@@ -95,7 +96,7 @@ std::optional<std::string> LiveUpdater::begin(const UpdateOrder& order) {
   written_by_ =
       std::chrono::steady_clock::now() + std::max(std::chrono::seconds(order.timeout_s), patience_);
   hooks_.ask_for_pass();
-  return std::nullopt;
+  return {};
 }
 
 void LiveUpdater::cancel() {
@@ -128,7 +129,7 @@ bool LiveUpdater::pass() {
     fail("The checkpoint that the new program begins with was not written in time.");
     return false;
   }
-  // The less the new one has to replay the shorter is the pause. Without one it takes longer.
+  // A checkpoint shortens the pause, because the new program has less to replay. It is optional.
   if (!std::exchange(checkpointed_, true) && hooks_.start_checkpoint()) return true;
   hand_over();
   return false;

@@ -22,13 +22,13 @@
 
 namespace vxs::daemon {
 
-/// One thread, the loop's.
+/// Used by the main thread only.
 class LiveUpdater final : public UpdateHost {
  public:
   /// What it needs of the daemon.
   struct Hooks {
-    /// Why there can be no live update now, as a text for the requester; empty: there can.
-    std::function<std::string()> obstacle;
+    /// Error: why there can be no live update now, as a text for the requester.
+    std::function<tl::expected<void, std::string>()> may_update;
     std::function<bool()> checkpoint_busy;
     /// Begins a checkpoint. False: none can be had.
     std::function<bool()> start_checkpoint;
@@ -55,7 +55,7 @@ class LiveUpdater final : public UpdateHost {
 
   // --- UpdateHost --------------------------------------------------------------
   [[nodiscard]] File look_at(const std::string& file) override;
-  [[nodiscard]] std::optional<std::string> begin(const UpdateOrder& order) override;
+  [[nodiscard]] tl::expected<void, std::string> begin(const UpdateOrder& order) override;
   void cancel() override;
   void answered() override;
 
@@ -79,7 +79,7 @@ class LiveUpdater final : public UpdateHost {
   bool swapping_ = false;
   std::optional<UpdateOrder> order_;  ///< of an update that is prepared
   process::Descriptor program_;
-  bool same_formats_ = false;  ///< what it writes this one can read
+  bool same_formats_ = false;  ///< this program can read what the new one writes
   bool checkpointed_ = false;  ///< the checkpoint that the new program begins with was begun
   std::chrono::steady_clock::time_point written_by_;  ///< and has to be complete by then
   bool answered_ = false;

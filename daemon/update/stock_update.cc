@@ -42,30 +42,32 @@ std::string no_successor() {
 
 }  // namespace
 
-std::optional<std::string> StockUpdate::begin(const UpdateOrder& order,
-                                              process::Descriptor binary) {
-  if (!swap::takes_over(binary.get())) return no_successor();
-  // It would end itself, and everything with it.
+tl::expected<void, std::string> StockUpdate::begin(const UpdateOrder& order,
+                                                   process::Descriptor binary) {
+  if (!swap::takes_over(binary.get())) return tl::unexpected(no_successor());
   if (world_.hypervisor == nullptr) {
-    return "This daemon serves without Xen, and a C xenstored does not start without it: all "
-           "connections would end, and the store would be empty.";
+    return tl::make_unexpected(
+        "This daemon serves without Xen, and a C xenstored does not start without it: all "
+        "connections would end, and the store would be empty.");
   }
-  if (order.version == 2U && !swap::reads_version_2(binary.get())) return kVersionNotSupported;
+  if (order.version == 2U && !swap::reads_version_2(binary.get()))
+    return tl::make_unexpected(kVersionNotSupported);
   struct stat status {};
-  if (::fstat(binary.get(), &status) != 0) return "File not accessible.";
-  if (auto obstacle = world_.obstacle(); !obstacle.empty()) return obstacle;
-  // Of a ring others use it, too: dom0's kernel, and whoever asks through it.
+  if (::fstat(binary.get(), &status) != 0) return tl::make_unexpected("File not accessible.");
+  if (auto may = world_.may_update(); !may) return may;
+  // The transaction may be another program's: dom0's kernel shares its ring among all who ask.
   const Connection* requester = world_.server.find_connection(order.connection);
   if (!order.force && requester != nullptr && !requester->branches.empty()) {
-    return "This connection has a transaction open, which could not end before the answer. "
-           "Try again.";
+    return tl::make_unexpected(
+        "This connection has a transaction open, which could not end before the answer. "
+        "Try again.");
   }
   order_ = order;
   identity_ = supervisor::identity_of(status);
   begun_us_ = world_.server.clock().monotonic_us();
   world_.server.admission().hold_starts(true);
   VXS_CRASH_POINT("swap-begun");
-  return std::nullopt;
+  return {};
 }
 
 void StockUpdate::cancel() {
@@ -87,24 +89,25 @@ std::string StockUpdate::long_transactions() const {
 }
 
 bool StockUpdate::pass() {
-  const auto text = look();
-  if (!text) return true;
+  const auto over = transactions_are_over();
+  if (over && !*over) return true;
+  const std::string refusal = over ? go() : over.error();
   cancel();
-  world_.server.live_update().finish(*text);
+  world_.server.live_update().finish(refusal);
   return false;
 }
 
-std::optional<std::string> StockUpdate::look() {
+tl::expected<bool, std::string> StockUpdate::transactions_are_over() const {
   const auto open = world_.server.open_transactions();
   const std::int64_t now = world_.server.clock().monotonic_us();
   const std::int64_t timeout_us = std::int64_t{order_->timeout_s} * 1'000'000;
   const bool all_are_long = std::all_of(
       open.begin(), open.end(), [&](const auto& one) { return now - one.second >= timeout_us; });
   if (!open.empty() && !(order_->force && all_are_long)) {
-    if (now < begun_us_ + timeout_us) return std::nullopt;
-    if (!order_->force) return long_transactions();
+    if (now < begun_us_ + timeout_us) return false;
+    if (!order_->force) return tl::unexpected(long_transactions());
   }
-  return go();
+  return true;
 }
 
 /// Until everything has come to rest a refusal changes nothing.
@@ -113,7 +116,7 @@ std::string StockUpdate::go() {
   if (::stat(order_->file.c_str(), &status) != 0 || supervisor::identity_of(status) != identity_) {
     return "The file was replaced after it had been examined. Try again.";
   }
-  if (auto domain = half_made_domain()) return *domain;
+  if (const auto checked = check_no_half_made_domain(); !checked) return checked.error();
   // Our ports are closed with the last descriptor of their handle.
   if (world_.hypervisor != nullptr)
     world_.supervisor.keep(kEventsName, world_.hypervisor->event_fd());
@@ -123,13 +126,11 @@ std::string StockUpdate::go() {
     return numbers.error().text;
   }
   VXS_CRASH_POINT("swap-held");
-  auto problem = world_.come_to_rest();
+  auto done = world_.come_to_rest();
   VXS_CRASH_POINT("swap-at-rest");
-  if (!problem) problem = half_made_domain();
-  if (!problem) {
-    if (const auto written = write(*numbers); !written) problem = written.error().text;
-  }
-  if (!problem) {
+  if (done) done = check_no_half_made_domain();
+  if (done) done = write(*numbers).map_error([](const auto& error) { return error.text; });
+  if (done) {
     spdlog::info("live update: ending; the supervisor becomes {}", order_->file);
     // The other program locks the pid file, and ends if it cannot. The service manager may have our
     // descriptors for a moment longer, and with them the locks.
@@ -139,7 +140,7 @@ std::string StockUpdate::go() {
     }
     end(EXIT_SUCCESS);
   }
-  spdlog::error("live update: {}; going on as after a restart", *problem);
+  spdlog::error("live update: {}; going on as after a restart", done.error());
   if (!world_.supervisor.await_supervisor()) {
     world_.supervisor.managed()
         ? spdlog::error("live update: the supervisor is gone; the service manager is to start both")
@@ -165,8 +166,7 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   const auto listener = std::find_if(numbers.begin(), numbers.end(), [](const auto& one) {
     return one.first.starts_with(supervisor::kListenPrefix);
   });
-  // Who reads version 1 offers guests nothing in their pages, and no C daemon that they connect
-  // anew.
+  // A daemon that reads version 1 offers guests no features, and no C daemon offers reconnection.
   const std::uint32_t features = order_->version == 2U ? kOfferedFeatures & ~kFeatureReconnect : 0;
   swap::Estate estate{
       .config = world_.config,
@@ -221,19 +221,19 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   return handed_over;
 }
 
-std::optional<std::string> StockUpdate::half_made_domain() const {
+tl::expected<void, std::string> StockUpdate::check_no_half_made_domain() const {
   for (const auto& [owner, account] : world_.server.accounts().all()) {
     const Domain* domain = world_.server.domains().find(owner.domid);
     if (domain == nullptr || domain->introduced || domain->incarnation != owner.incarnation ||
         account->level(config::Quota::kNodes).now == 0) {
       continue;
     }
-    return fmt::format(
+    return tl::unexpected(fmt::format(
         "Domain {} owns nodes and is not introduced: xenstored would end itself over them. Try "
         "again when it runs.",
-        owner.domid);
+        owner.domid));
   }
-  return std::nullopt;
+  return {};
 }
 
 std::optional<LiveConnection> StockUpdate::waiting_ring(const SessionSlot& slot) const {

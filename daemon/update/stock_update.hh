@@ -34,11 +34,11 @@ class StockUpdate {
     supervisor::Client& supervisor;
     Hypervisor* hypervisor = nullptr;  ///< with rings, or neither
     RingServer* rings = nullptr;
-    /// Why there can be no update now; empty: there can.
-    std::function<std::string()> obstacle;
+    /// Error: why there can be no update now.
+    std::function<tl::expected<void, std::string>()> may_update;
     /// Answers every request that was read, and waits until the answers are safe. Nothing is read
-    /// afterwards. A text: why that failed.
-    std::function<std::optional<std::string>()> come_to_rest;
+    /// afterwards.
+    std::function<tl::expected<void, std::string>()> come_to_rest;
     /// Of a checkpoint at this Seq.
     std::function<store::CheckpointMeta(Seq)> meta;
     /// An empty store.
@@ -46,11 +46,10 @@ class StockUpdate {
   };
   explicit StockUpdate(World world) : world_(std::move(world)) {}
 
-  /// `binary` is order.file, open for reading, close-on-exec. A text: refused, and nothing changed;
-  /// so is a file that takes no stream, or knows no version of it that this daemon writes. Nothing:
-  /// the update is under way, and pass() goes on with it.
-  [[nodiscard]] std::optional<std::string> begin(const UpdateOrder& order,
-                                                 process::Descriptor binary);
+  /// Begins the update; pass() goes on with it. `binary` is order.file, open for reading and
+  /// close-on-exec. Error: why the update was refused; nothing has changed.
+  [[nodiscard]] tl::expected<void, std::string> begin(const UpdateOrder& order,
+                                                      process::Descriptor binary);
   /// The requester gave it up, or is gone. Transactions may begin again, and no finish() follows.
   void cancel();
   /// At the end of each pass of the loop while the update is under way, all outboxes being flushed.
@@ -59,13 +58,14 @@ class StockUpdate {
   [[nodiscard]] bool pass();
 
  private:
-  /// Why it cannot be; nothing: not yet.
-  [[nodiscard]] std::optional<std::string> look();
+  /// False while open transactions are waited for. Error: they did not end in time.
+  [[nodiscard]] tl::expected<bool, std::string> transactions_are_over() const;
+  /// Hands over and ends the process. Returns only if that is refused, with the reason.
   [[nodiscard]] std::string go();
   [[nodiscard]] process::StartResult<void> write(const std::map<std::string, int>& numbers);
-  /// Why a domain that a toolstack is making now forbids the update; nothing: there is none.
-  /// xenstored 4.17 does not survive its own updates either then.
-  [[nodiscard]] std::optional<std::string> half_made_domain() const;
+  /// Fails while a toolstack is making a domain. xenstored 4.17 does not survive its own updates
+  /// then either.
+  [[nodiscard]] tl::expected<void, std::string> check_no_half_made_domain() const;
   /// Of a ring that could not be attached since the last restart: the C daemon serves it if it can,
   /// and else keeps the domain in mind, to tell of its death. Nothing: it is no such ring's.
   [[nodiscard]] std::optional<store::migration::LiveConnection> waiting_ring(

@@ -136,8 +136,8 @@ class TakeOver {
     if (beginning_.xen) {
       for (const daemon::DomainInfo& info : beginning_.xen->domains) identify(info);
     }
-    if (const auto wrong = check_socket(imported_.descriptors.socket_fd, true)) {
-      return start_error(out_.stream + ": the listening socket: " + *wrong);
+    if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
+      return start_error(out_.stream + ": the listening socket: " + checked.error());
     }
     return beginning_.oxenstored != nullptr ? go_on_for_oxenstored() : StartResult<void>();
   }
@@ -197,8 +197,8 @@ class TakeOver {
         if (!add_ring(one)) store::migration::freeze_if_half_read(one, imported_);
         continue;
       }
-      if (auto wrong = add(one, number)) {
-        note(fmt::format("connection {} ends here: {}", one.id, *wrong));
+      if (const auto added = add(one, number); !added) {
+        note(fmt::format("connection {} ends here: {}", one.id, added.error()));
         imported_.system.connections.erase(one.id);
         continue;
       }
@@ -211,11 +211,11 @@ class TakeOver {
   /// Of the run that follows.
   [[nodiscard]] TxId next_tx() const noexcept { return daemon::first_unused_tx(meta_.starts + 1); }
 
-  /// What is wrong with it; nothing: it has a slot.
-  std::optional<std::string> add(const LiveConnection& client, std::uint64_t number) {
-    if (auto wrong = check_socket(client.fd, false)) return wrong;
+  /// Gives the client a session.
+  tl::expected<void, std::string> add(const LiveConnection& client, std::uint64_t number) {
+    if (auto checked = check_socket(client.fd, false); !checked) return checked;
     if (!sockets_.insert(client.fd).second) {
-      return fmt::format("descriptor {} is another one's too", client.fd);
+      return tl::unexpected(fmt::format("descriptor {} is another one's too", client.fd));
     }
     ucred peer{};
     socklen_t size = sizeof peer;
@@ -228,11 +228,11 @@ class TakeOver {
                                                  .uid = peer.uid,
                                                  .features = daemon::kSocketFeatures,
                                                  .command = {}}});
-    if (!slot) return "there is no room for it in the session area";
-    if (fill_slot(client, next_tx(), **slot)) return std::nullopt;
+    if (!slot) return tl::make_unexpected("there is no room for it in the session area");
+    if (fill_slot(client, next_tx(), **slot)) return {};
     area_->close_slot(**slot);
-    return fmt::format("{} bytes of requests and {} of replies are too many", client.input.size(),
-                       client.output.size());
+    return tl::unexpected(fmt::format("{} bytes of requests and {} of replies are too many",
+                                      client.input.size(), client.output.size()));
   }
 
   /// Its indices are in its page: where they are when nothing is being moved, the ring goes on.
@@ -260,8 +260,8 @@ class TakeOver {
   void keep_events(std::set<int>& wanted) {
     if (!beginning_.xen) return;
     const int fd = imported_.descriptors.event_fd;
-    if (const auto wrong = daemon::check_event_device(fd)) {
-      note("the event channels are bound anew: " + *wrong);
+    if (const auto checked = daemon::check_event_device(fd); !checked) {
+      note("the event channels are bound anew: " + checked.error());
       return;
     }
     wanted.insert(fd);

@@ -20,9 +20,8 @@ namespace vxs::daemon {
 /// The name of Hypervisor::event_fd() at the supervisor.
 inline constexpr const char* kEventsName = "evtchn";
 
-/// Nothing if `fd` is an open event-channel device; else what is wrong with it, for the operator.
-/// It stays the caller's, and what is bound with it stays so.
-[[nodiscard]] std::optional<std::string> check_event_device(int fd);
+/// Checks that `fd` is an open event-channel device. It stays the caller's, with all its ports.
+[[nodiscard]] tl::expected<void, std::string> check_event_device(int fd);
 
 /// One thread, the loop's.
 class XenHypervisor final : public Hypervisor {

@@ -75,8 +75,7 @@ class Loop {
       std::visit([this](auto& each) { carry_out(each); }, action);
       status_.keep(writer_, trouble());
     }
-    if (!refusal_.empty()) return tl::unexpected(refusal_);
-    return {};
+    return outcome_;
   }
 
  private:
@@ -122,7 +121,7 @@ class Loop {
 
   void end(const std::string& why) {
     host_.stop();
-    refusal_ = why;
+    outcome_ = tl::unexpected(why);
     is_over_ = true;
   }
   void answered(const std::string& error) {
@@ -148,7 +147,7 @@ class Loop {
   Time answered_at_ = now();
   std::string error_;         ///< of the last question; empty: it was answered
   bool writes_fail_ = false;  ///< the last one did
-  std::string refusal_;
+  tl::expected<void, std::string> outcome_;
   bool is_over_ = false;
 };
 

@@ -87,8 +87,8 @@ class ServingHost final : public Host {
 
   void stop() override { end_daemon(); }
 
-  /// Why the daemon cannot serve this store; empty: nothing is wrong.
-  [[nodiscard]] const std::string& failure() const noexcept { return failure_; }
+  /// Error: why the daemon cannot serve this store.
+  [[nodiscard]] const tl::expected<void, std::string>& outcome() const noexcept { return outcome_; }
 
  private:
   /// What nobody may fall behind, also if this host never serves.
@@ -157,7 +157,7 @@ class ServingHost final : public Host {
 
   /// Others may have more luck.
   void fail(Writer& writer, const std::string& why) {
-    failure_ = why;
+    outcome_ = tl::unexpected(why);
     is_ending_ = true;
     give_up_at_ = now() + kEndPatience;
     end_daemon();
@@ -180,7 +180,7 @@ class ServingHost final : public Host {
   Time started_at_{}, give_up_at_ = Time::max();
   int tries_ = 0;
   bool is_ending_ = false;
-  std::string failure_;
+  tl::expected<void, std::string> outcome_;
   WriterKey seen_;  ///< as remembered
   Time remember_at_ = Time::min();
   std::uint64_t waits_for_ = 0;  ///< the epoch that was told of last
@@ -218,9 +218,9 @@ int run(Context& context, const ServeOptions& options) {
   const auto ended = run(writer, context.etcd, host, options.run_dir);
   logging::stop();
   if (!ended) return report(kExitRefused, ended.error());
-  if (host.failure().empty()) return kExitOk;
+  if (host.outcome()) return kExitOk;
   // Others try meanwhile. Whoever starts this program again would only have the same lines again.
-  report(kExitUnusable, host.failure() + "; this host tries again in a minute");
+  report(kExitUnusable, host.outcome().error() + "; this host tries again in a minute");
   wait_for({context.signals.fd()}, now() + kAfterFailure);
   return kExitUnusable;
 }

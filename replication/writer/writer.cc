@@ -237,7 +237,7 @@ void Writer::consider(Time sent, Time now, const Page& page) {
   revision_ = revision;
   other_ = key;
   next_look_ = now + options_.ttl / 10;
-  if (auto why = objection(key); !why.empty()) return refuse(std::move(why));
+  if (auto may = may_take(key); !may) return refuse(std::move(may.error()));
   is_own_ = options_.role != Role::kPut && key && last_ && key->id == last_->id &&
             key->epoch == last_->epoch;
   if (key && key->epoch >= highest_.epoch) highest_ = *key;
@@ -255,40 +255,42 @@ void Writer::consider(Time sent, Time now, const Page& page) {
   if (sent - unchanged_since_ >= ttl) phase_ = Phase::kFencing;
 }
 
-/// Why this host must not take the store, whoever else is there; empty: it may.
-std::string Writer::objection(const std::optional<WriterKey>& key) const {
+/// Error: why this host must not take the store, whoever else is there.
+tl::expected<void, std::string> Writer::may_take(const std::optional<WriterKey>& key) const {
   const bool is_shared = options_.role != Role::kCopy;
   if (key && is_copy(key->state) == is_shared) {
-    return fmt::format("etcd's store {} is {}: choose another name", options_.store,
-                       is_shared ? "the copy of a host's own store" : "a shared one");
+    return tl::unexpected(
+        fmt::format("etcd's store {} is {}: choose another name", options_.store,
+                    is_shared ? "the copy of a host's own store" : "a shared one"));
   }
   if (!is_shared) return {};
   if (options_.role == Role::kPut) {
     if (!key || key->epoch == options_.replaced_epoch) return {};
-    return fmt::format("etcd has a store {}, of host {}, with Seq {}: --replace {} replaces it",
-                       options_.store, key->host, key->seq, key->epoch);
+    return tl::unexpected(
+        fmt::format("etcd has a store {}, of host {}, with Seq {}: --replace {} replaces it",
+                    options_.store, key->host, key->seq, key->epoch));
   }
   if (!key && (options_.local_seq > 0 || highest_.epoch > 0)) {
     const Seq seq = std::max(options_.local_seq, highest_.seq);
     const bool is_here = options_.local_seq > 0 || highest_.host == options_.host;
     const std::string owner = is_here ? "this host has one" : highest_.host + " had one";
     const std::string place = is_here ? "here" : "on " + highest_.host;
-    return fmt::format(
+    return tl::unexpected(fmt::format(
         "etcd has no store {0}, {1} of Seq {2}: run `vxs fleet put {0} --journal-dir {3}` {4} to "
         "publish it. To begin an empty one remove that directory, and the file `seen` in the state "
         "directory, on each host",
-        options_.store, owner, seq, options_.journal_dir, place);
+        options_.store, owner, seq, options_.journal_dir, place));
   }
   const bool is_older = key && (key->epoch < highest_.epoch ||
                                 (key->epoch == highest_.epoch && key->seq < highest_.seq));
   if (!is_older) return {};
-  return fmt::format(
+  return tl::unexpected(fmt::format(
       "etcd has epoch {} and Seq {} of store {}, this host has seen epoch {} and Seq "
       "{}: etcd was restored from a backup. `vxs fleet put {} --replace {} --journal-dir {}` "
       "publishes "
       "what this host has",
       key->epoch, key->seq, options_.store, highest_.epoch, highest_.seq, options_.store,
-      key->epoch, options_.journal_dir);
+      key->epoch, options_.journal_dir));
 }
 
 void Writer::take() {

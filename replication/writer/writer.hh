@@ -143,7 +143,7 @@ class Writer {
   void enter();
   void check_restored();
   void consider(Time sent, Time now, const Page& page);
-  [[nodiscard]] std::string objection(const std::optional<WriterKey>& key) const;
+  [[nodiscard]] tl::expected<void, std::string> may_take(const std::optional<WriterKey>& key) const;
   void take();
   void refuse(std::string why);
   [[nodiscard]] WriterKey::State state() const noexcept;

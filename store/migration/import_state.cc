@@ -21,8 +21,8 @@ std::string place_of(const wire::DumpReader& reader) {
   return "line " + std::to_string(reader.record());
 }
 
-/// What is wrong with a record that is right by itself; empty: nothing.
-using Complaint = std::string;
+/// Error: why a record that is right by itself does not fit the others.
+using RecordTaken = tl::expected<void, std::string>;
 
 class Importer {
  public:
@@ -83,12 +83,12 @@ class Importer {
       const auto record = reader.next();
       if (!record) return tl::unexpected(broken(record.error()));
       if (std::holds_alternative<wire::End>(*record)) break;
-      Complaint complaint =
+      const RecordTaken taken =
           std::visit([this](const auto& one) { return this->take(one); }, *record);
-      if (complaint.empty()) continue;
+      if (taken) continue;
       return tl::unexpected(ImportError{.record = reader.record(),
                                         .offset = reader.offset(),
-                                        .message = place_of(reader) + ": " + complaint});
+                                        .message = place_of(reader) + ": " + taken.error()});
     }
     finish();
     return {};
@@ -110,27 +110,28 @@ class Importer {
     return found->second;
   }
 
-  Complaint take(const wire::End&) { return {}; }
+  RecordTaken take(const wire::End&) { return {}; }
 
-  Complaint take(const wire::Unknown& unknown) {
+  RecordTaken take(const wire::Unknown& unknown) {
     note("a record of the unknown type " + std::to_string(unknown.type) + " was passed over");
     return {};
   }
 
-  Complaint take(const wire::Transaction&) {
+  RecordTaken take(const wire::Transaction&) {
     ++transactions_;
     return {};
   }
 
-  Complaint take(const wire::Global& global) {
-    if (has_global_) return "there is a second GLOBAL_DATA";
+  RecordTaken take(const wire::Global& global) {
+    if (has_global_) return tl::make_unexpected("there is a second GLOBAL_DATA");
     has_global_ = true;
     out_.descriptors = global;
     return {};
   }
 
-  Complaint take(const wire::Connection& connection) {
-    if (sessions_.size() >= kMaxImportedConnections) return "there are too many connections";
+  RecordTaken take(const wire::Connection& connection) {
+    if (sessions_.size() >= kMaxImportedConnections)
+      return tl::make_unexpected("there are too many connections");
     LiveConnection live;
     live.id = options_.first_connection + sessions_.size();
     live.input = connection.input;
@@ -138,32 +139,30 @@ class Importer {
     live.partial = connection.partial;
     Session session{.id = live.id, .domid = options_.store_domid};
     if (const auto* ring = std::get_if<wire::RingSpec>(&connection.spec)) {
-      if (auto complaint = introduce(*ring, connection.unique_id, live); !complaint.empty()) {
-        return complaint;
-      }
+      if (auto done = introduce(*ring, connection.unique_id, live); !done) return done;
       session.domid = ring->domid;
     } else {
       live.fd = std::get<wire::SocketSpec>(connection.spec).fd;
     }
     if (!sessions_.emplace(connection.id, session).second) {
-      return "the connection " + std::to_string(connection.id) + " is there twice";
+      return tl::unexpected("the connection " + std::to_string(connection.id) + " is there twice");
     }
     out_.connections.push_back(std::move(live));
     return {};
   }
 
-  Complaint introduce(const wire::RingSpec& ring, std::optional<std::uint64_t> unique_id,
-                      LiveConnection& live) {
+  RecordTaken introduce(const wire::RingSpec& ring, std::optional<std::uint64_t> unique_id,
+                        LiveConnection& live) {
     if (ring.domid >= kDomIdFirstReserved) {
-      return "there can be no domain " + std::to_string(ring.domid);
+      return tl::unexpected("there can be no domain " + std::to_string(ring.domid));
     }
     if (ring.target != kDomIdInvalid && ring.target >= kDomIdFirstReserved) {
-      return "there can be no target " + std::to_string(ring.target);
+      return tl::unexpected("there can be no target " + std::to_string(ring.target));
     }
     const bool was_named = out_.system.domains.contains(ring.domid);
     SystemState::DomainState& state = domain(ring.domid);
     if (state.introduced) {
-      return "domain " + std::to_string(ring.domid) + " has a second ring";
+      return tl::unexpected("domain " + std::to_string(ring.domid) + " has a second ring");
     }
     state.introduced = true;
     state.connection = live.id;
@@ -182,19 +181,22 @@ class Importer {
     return {};
   }
 
-  Complaint take(const wire::Watch& watch) {
+  RecordTaken take(const wire::Watch& watch) {
     const auto session = sessions_.find(watch.connection);
     if (session == sessions_.end()) {
-      return "a watch of connection " + std::to_string(watch.connection) + ", which is unknown";
+      return tl::unexpected("a watch of connection " + std::to_string(watch.connection) +
+                            ", which is unknown");
     }
-    if (out_.watches >= kMaxImportedWatches) return "there are too many watches";
+    if (out_.watches >= kMaxImportedWatches)
+      return tl::make_unexpected("there are too many watches");
     const bool relative = watch.path.front() != '/' && watch.path.front() != '@';
     const auto path = protocol::canonicalize_path(watch.path,
                                                   {.base_domid = session->second.domid,
                                                    .allow_special = true,
                                                    .guest_limit = wire::kMaxStreamPath},
                                                   scratch_);
-    if (!path) return "a watch on " + protocol::escaped(watch.path) + ", which is no path";
+    if (!path)
+      return tl::unexpected("a watch on " + protocol::escaped(watch.path) + ", which is no path");
     if (watch.layout == wire::WatchLayout::kCut) {
       note("connection " + std::to_string(session->second.id) + ": the depth of the watch on " +
            protocol::escaped(*path) + " is missing in the stream; it fires at any depth");
@@ -216,10 +218,11 @@ class Importer {
     return {};
   }
 
-  Complaint take(const wire::Node& node) {
+  RecordTaken take(const wire::Node& node) {
     if (node.connection != 0) {
       if (!sessions_.contains(node.connection)) {
-        return "a node of connection " + std::to_string(node.connection) + ", which is unknown";
+        return tl::unexpected("a node of connection " + std::to_string(node.connection) +
+                              ", which is unknown");
       }
       return {};  // of a transaction, which does not survive
     }
@@ -232,14 +235,17 @@ class Importer {
       if (tree_.find(node.path) == nullptr) {
         note("the special node " + protocol::escaped(node.path) + " was passed over");
       } else if (!tree_.load(node.path, {}, std::move(list), options_.seq)) {
-        return "the permissions of " + protocol::escaped(node.path) + " cannot be set";
+        return tl::unexpected("the permissions of " + protocol::escaped(node.path) +
+                              " cannot be set");
       }
       return {};
     }
-    if (out_.nodes >= kMaxImportedNodes) return "there are too many nodes";
-    if (node.path == "/" && std::exchange(has_root_, true)) return "the node / is there twice";
+    if (out_.nodes >= kMaxImportedNodes) return tl::make_unexpected("there are too many nodes");
+    if (node.path == "/" && std::exchange(has_root_, true))
+      return tl::make_unexpected("the node / is there twice");
     if (!tree_.load(node.path, node.value, std::move(list), options_.seq)) {
-      return "the node " + protocol::escaped(node.path) + " is there twice, or before its parent";
+      return tl::unexpected("the node " + protocol::escaped(node.path) +
+                            " is there twice, or before its parent");
     }
     ++out_.nodes;
     return {};
@@ -259,7 +265,7 @@ class Importer {
     }
   }
 
-  Complaint take(const wire::GlobalQuota& quota) {
+  RecordTaken take(const wire::GlobalQuota& quota) {
     take_quotas(quota.domain, out_.system.global_quotas);
     for (const wire::QuotaValue& one : quota.global) {
       note("the quota " + protocol::escaped(one.name) +
@@ -268,14 +274,14 @@ class Importer {
     return {};
   }
 
-  Complaint take(const wire::Domain& record) {
+  RecordTaken take(const wire::Domain& record) {
     if (record.domid >= kDomIdFirstReserved) {
       note("the record of domain " + std::to_string(record.domid) +
            " was passed over: there can be none");
       return {};
     }
     if (!described_.insert(record.domid).second) {
-      return "a second record of domain " + std::to_string(record.domid);
+      return tl::unexpected("a second record of domain " + std::to_string(record.domid));
     }
     SystemState::DomainState& state = domain(record.domid);
     if (record.features && *record.features != options_.offered_features) {

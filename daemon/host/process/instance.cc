@@ -27,9 +27,7 @@ StartResult<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config
   auto journal =
       lock_directory(config.journal_dir, "journal directory", std::move(kept[kJournalLock]));
   if (!journal) return tl::make_unexpected(std::move(journal).error());
-  DirectoryLocks locks{.state = {}, .no_state = {}, .journal = *std::move(journal)};
-  state ? void(locks.state = *std::move(state)) : void(locks.no_state = state.error().text);
-  return locks;
+  return DirectoryLocks{.state = std::move(state), .journal = *std::move(journal)};
 }
 
 StartResult<Instance> Instance::acquire(const config::Config& config, KeptSocket kept,

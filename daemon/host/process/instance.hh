@@ -29,9 +29,7 @@ using KeptLocks = std::map<std::string, Descriptor>;
 
 /// State and journal directory, made and locked.
 struct DirectoryLocks {
-  /// None: the disk does not let us use the state directory, and `no_state` says why.
-  std::optional<FileLock> state;
-  std::string no_state;
+  StartResult<FileLock> state;  ///< error: why the state directory cannot be used
   FileLock journal;
 
   /// Errors: another process uses one of them; the journal's cannot be made or written. A daemon
@@ -48,7 +46,7 @@ class Instance {
   /// Prepares the directories, locks state directory, journal directory and pid file, and opens
   /// the socket, unless there is one that a supervisor `kept` for us, as it did `locks`. Errors:
   /// which resource, and who holds it (pid and command line). With a `kept` socket clients wait,
-  /// and only the journal is worth an error: see no_state() and lost().
+  /// and only the journal is worth an error: see state_lock() and lost().
   [[nodiscard]] static StartResult<Instance> acquire(const config::Config& config,
                                                      KeptSocket kept = {}, KeptLocks locks = {});
 
@@ -59,8 +57,10 @@ class Instance {
   /// All names of locks, and their descriptors, which stay owned by this object; -1: there is none.
   [[nodiscard]] std::map<std::string, int> locks() const;
 
-  /// Why nothing can be written to the state directory; empty: it can.
-  [[nodiscard]] const std::string& no_state() const noexcept { return directories_.no_state; }
+  /// Error: why nothing can be written to the state directory.
+  [[nodiscard]] const StartResult<FileLock>& state_lock() const noexcept {
+    return directories_.state;
+  }
 
   /// Which of pid file and socket lock this daemon could not get again after a death, and why: the
   /// file had been removed, and another process made its own.

@@ -23,7 +23,7 @@ class LiveUpdaterTest : public CoreTest {
   int stops = 0;
   daemon::LiveUpdater updater{
       server.live_update(), nullptr, 60s,
-      daemon::LiveUpdater::Hooks{.obstacle = [] { return std::string(); },
+      daemon::LiveUpdater::Hooks{.may_update = [] { return tl::expected<void, std::string>(); },
                                  .checkpoint_busy = [this] { return busy; },
                                  .start_checkpoint =
                                      [this] {

@@ -15,9 +15,10 @@ class FakeHost final : public daemon::UpdateHost {
     if (file == "/missing") return File::kNotAccessible;
     return file == "/text" ? File::kNotExecutable : File::kGood;
   }
-  std::optional<std::string> begin(const daemon::UpdateOrder& order) override {
+  tl::expected<void, std::string> begin(const daemon::UpdateOrder& order) override {
     orders.push_back(order);
-    return refusal;
+    if (refusal) return tl::unexpected(*refusal);
+    return {};
   }
   void cancel() override { ++cancelled; }
   void answered() override { ++told; }
