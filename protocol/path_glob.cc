@@ -1,6 +1,7 @@
 #include "protocol/path_glob.hh"
 
 #include <algorithm>
+#include <cassert>
 
 #include "protocol/path.hh"
 
@@ -63,6 +64,7 @@ bool is_path_glob(std::string_view text) noexcept {
 }
 
 bool path_glob_reaches(std::string_view glob, std::string_view path) noexcept {
+  assert(glob.starts_with('/'));  // all of is_path_glob() costs too much for every path
   if (!path.starts_with('/')) return false;
   if (path == "/") return true;
   std::size_t in_glob = glob == "/" ? glob.size() + 1 : 1;
@@ -79,6 +81,7 @@ bool path_glob_reaches(std::string_view glob, std::string_view path) noexcept {
 }
 
 bool path_glob_matches(std::string_view glob, std::string_view path) noexcept {
+  assert(glob.starts_with('/'));  // all of is_path_glob() costs too much for every path
   if (!path.starts_with('/')) return false;
   // "/" has no names: both begin behind their end.
   const auto first = [](std::string_view of) { return of == "/" ? of.size() + 1 : std::size_t{1}; };

@@ -8,6 +8,7 @@
 // All accesses are atomic, so that a test with both sides in one process has no data race.
 #pragma once
 
+#include <cassert>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -44,8 +45,11 @@ enum class RingDirection : std::uint8_t {
 /// The words of a page. Owns nothing; copied freely.
 class RingPageView {
  public:
-  /// REQUIRES: kRingPageSize bytes, aligned to 8, mapped as long as views of them are used.
-  explicit RingPageView(std::byte* page) noexcept : page_(page) {}
+  /// `page` has kRingPageSize bytes, which stay mapped as long as views of them are used. REQUIRES:
+  /// it is aligned to 8.
+  explicit RingPageView(std::byte* page) noexcept : page_(page) {
+    assert(reinterpret_cast<std::uintptr_t>(page) % 8 == 0);
+  }
 
   [[nodiscard]] std::uint32_t features() const noexcept { return load(kRingFeatures); }
   [[nodiscard]] std::uint32_t connection() const noexcept { return load(kRingConnection); }

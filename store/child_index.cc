@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <cstring>
 
 namespace vxs::store {
@@ -203,6 +204,7 @@ IndexEntry* index_find_unique(IndexBlock* root, const ChildName& name, bool& uni
 }
 
 IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Account& account) {
+  assert(index_find(root, name) != nullptr);
   IndexBlock** link = &root;
   for (unsigned level = 0;; ++level) {
     own(*link, level, account);
@@ -215,6 +217,7 @@ IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Account& account
 }
 
 void index_insert(IndexBlock*& root, IndexEntry entry, Account& account) {
+  assert(root == nullptr || index_find(root, ChildName::whole(entry.node->name())) == nullptr);
   if (root == nullptr) {
     const std::size_t chunk = chunk_size(need(2, 0));
     root = construct(account.allocate(chunk), chunk);
@@ -254,6 +257,7 @@ void index_insert(IndexBlock*& root, IndexEntry entry, Account& account) {
 }
 
 void index_remove(IndexBlock*& root, const ChildName& name, Account& account) noexcept {
+  assert(index_find(root, name) != nullptr);
   std::array<IndexBlock**, kIndexLevels + 1> way{};
   unsigned level = 0;
   way[0] = &root;

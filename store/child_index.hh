@@ -60,8 +60,8 @@ struct IndexBlock {
 [[nodiscard]] IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Account& account);
 /// Adds an entry. REQUIRES: none has its name. Nothing changes if it throws std::bad_alloc.
 void index_insert(IndexBlock*& root, IndexEntry entry, Account& account);
-/// Takes the entry for `name` out; its node's reference becomes the caller's. REQUIRES:
-/// index_own() for it has been called since the last change.
+/// Takes the entry for `name` out; its node's reference becomes the caller's. The way to it must be
+/// owned: by index_own() or index_insert(), with no change since. REQUIRES: it exists.
 void index_remove(IndexBlock*& root, const ChildName& name, Account& account) noexcept;
 /// One reference to the block (may be nullptr) goes.
 void index_drop(IndexBlock* root, Reaper& reaper, unsigned level = 0) noexcept;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <cstring>
 
 namespace vxs::store {
@@ -269,6 +270,7 @@ void order_remove(OrderBlock*& root, std::uint64_t number, Account& account) {
   // From here on nothing throws.
   OrderLeaf& leaf = leaf_of(**link);
   const auto* found = std::lower_bound(leaf.numbers, leaf.numbers + leaf.count, number);
+  assert(found != leaf.numbers + leaf.count && *found == number);
   const auto index = static_cast<std::size_t>(found - leaf.numbers);
   const std::uint64_t removed = leaf.ends[index] - leaf.begin(index);
   erase_name(leaf, index);

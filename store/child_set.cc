@@ -219,6 +219,7 @@ Node** child_own(ChildSet*& link, const ChildName& name, Account& account) {
 }
 
 void child_insert(ChildSet*& link, Node* child, Account& account) {
+  assert(child_find(link, ChildName::whole(child->name())) == nullptr);
   if (link == nullptr) {
     constexpr std::size_t kCapacity = capacity_for(1);
     SmallSet* set = construct_small(account.allocate(small_chunk(kCapacity)), kCapacity);

@@ -47,7 +47,7 @@ class TreeImpl {
   /// in the ownership of the children.
   [[nodiscard]] static Node* remake(const Node& node, std::string_view value, Seq generation,
                                     Account& account);
-  /// Makes `link` point to a node of this version alone. REQUIRES: `link` lies in such a node.
+  /// Makes `link` point to a node of this version alone. `link` itself must lie in such a node.
   static void own(Node*& link, Account& account);
 
   static void destroy(Node& node) noexcept { node.~Node(); }

@@ -1,4 +1,5 @@
 // Nodes: their memory and what they answer.
+#include <cassert>
 #include <cstring>
 #include <new>
 
@@ -76,6 +77,7 @@ Node* TreeImpl::construct(const NodeContent& content, Account& account) {
 }
 
 Node* TreeImpl::make(NodeContent content, Account& account) {
+  assert(content.name.size() <= kMaxNameBytes && content.value.size() <= kMaxValueBytes);
   Node* node = construct(content, account);
   node->perms_ = std::move(content.perms);
   return node;

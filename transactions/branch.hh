@@ -88,7 +88,7 @@ class Branch {
   /// caller's quotas, if it has any. The branch is logged again, with the same key.
   ///
   /// If every operation gets the logged answer, `head` becomes the base, even if the branch was
-  /// doomed in the earlier process. Otherwise it is doomed, as by rebase(). REQUIRES: `head` is not
+  /// doomed in the earlier process. Otherwise it is doomed, as by rebase(). `head` must not be
   /// older than the newest head that the branch has met.
   [[nodiscard]] static std::unique_ptr<Branch> resume(const Head& head, const Caller& caller,
                                                       TxId id,

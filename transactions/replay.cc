@@ -1,6 +1,7 @@
 #include "transactions/replay.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <string>
 
 namespace vxs::transactions {
@@ -146,6 +147,9 @@ bool Replay::go_on(store::PermTable& table, const Caller& caller,
   return true;
 }
 
-Replay::Outcome Replay::finish() noexcept { return std::move(now_.outcome_); }
+Replay::Outcome Replay::finish() noexcept {
+  assert(!differs_);
+  return std::move(now_.outcome_);
+}
 
 }  // namespace vxs::transactions

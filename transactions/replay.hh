@@ -64,7 +64,7 @@ class Replay {
     NodeUsage made{};  ///< after count_nodes(): who owns what the log makes
     Seq generation_steps = 0;
   };
-  /// REQUIRES: go_on() said that all of the log was replayed. Ends this object.
+  /// Ends this object, after go_on() has returned true. REQUIRES: !differs().
   [[nodiscard]] Outcome finish() noexcept;
 
  private:

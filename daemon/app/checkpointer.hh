@@ -50,7 +50,8 @@ class Checkpointer {
   /// Everything up to `safe` is safe.
   void progressed(Seq safe);
   /// Writes one now, on the calling thread, after a running one has ended (dropped if it still
-  /// waits to become safe). REQUIRES meta.seq to be the journal's last Seq, and safe.
+  /// waits to become safe). The caller sees to it that meta.seq is the journal's last Seq, and
+  /// safe.
   [[nodiscard]] store::IoResult<void> write_now(const store::CheckpointMeta& meta,
                                                 const store::Tree& tree,
                                                 const store::SystemState& system);

@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
+#include <cassert>
 #include <cstdint>
 #include <utility>
 
@@ -82,6 +83,7 @@ bool Checkpoints::is_due() const {
 }
 
 bool Checkpoints::start() {
+  assert(!busy());
   if (checkpointer_.resting()) return false;
   checkpointer_.start(meta(world_.journal.last_seq(), false), world_.server.head().tree(),
                       world_.server.domains().state());
@@ -118,6 +120,7 @@ store::CheckpointMeta Checkpoints::meta(Seq seq, bool clean_shutdown) const {
 }
 
 store::IoResult<void> Checkpoints::write_now() {
+  assert(world_.journal.safe_seq() == world_.journal.last_seq());
   const Seq seq = world_.journal.last_seq();
   auto written = checkpointer_.write_now(meta(seq, false), world_.server.head().tree(),
                                          world_.server.domains().state());
@@ -126,6 +129,7 @@ store::IoResult<void> Checkpoints::write_now() {
 }
 
 store::IoResult<void> Checkpoints::write_last(std::string rings) {
+  assert(world_.journal.safe_seq() == world_.journal.last_seq());
   auto last = meta(world_.journal.last_seq(), true);
   last.rings = std::move(rings);
   return checkpointer_.write_now(last, world_.server.head().tree(),

@@ -48,7 +48,8 @@ class Checkpoints {
 
   /// Writes one on this thread. REQUIRES: all records are safe.
   [[nodiscard]] store::IoResult<void> write_now();
-  /// The last one of an orderly stop, with what guests' rings had on their way.
+  /// The last one of an orderly stop, with what guests' rings had on their way. REQUIRES: all
+  /// records are safe.
   [[nodiscard]] store::IoResult<void> write_last(std::string rings);
   [[nodiscard]] store::CheckpointMeta meta(Seq seq, bool clean_shutdown) const;
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cassert>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -45,7 +46,10 @@ class Pace {
   }
   [[nodiscard]] bool has_unpublished() const noexcept { return unpublished_since_.has_value(); }
   /// REQUIRES has_unpublished().
-  [[nodiscard]] bool is_due() const { return Clock::now() >= due_at(); }
+  [[nodiscard]] bool is_due() const {
+    assert(has_unpublished());
+    return Clock::now() >= due_at();
+  }
   /// How long to wait for more records.
   [[nodiscard]] std::chrono::milliseconds pause() const {
     using std::chrono::ceil;

@@ -3,6 +3,7 @@
 // goes through here; each change is recorded before it takes effect.
 #pragma once
 
+#include <cassert>
 #include <functional>
 #include <map>
 #include <optional>
@@ -63,9 +64,9 @@ class Lifecycle {
   [[nodiscard]] Result<Incarnation> life_of(DomId domid, Check check);
   /// B14, F2, F3, F5. Errors: kInval when there is no such domain, page or port.
   [[nodiscard]] Result<void> introduce(DomId domid, std::uint64_t gfn, Port remote_port);
-  /// B15, F6. REQUIRES: introduced and not permanent.
+  /// B15, F6. REQUIRES: not permanent. Error: kNoent if it is not introduced.
   [[nodiscard]] Result<void> release(DomId domid);
-  /// B15, F13. REQUIRES: introduced.
+  /// B15, F13. Error: kNoent if it is not introduced.
   [[nodiscard]] Result<void> resume(DomId domid);
   /// B16, F11. Errors: kNoent if one is not introduced; kInval if one is permanent or without ring.
   [[nodiscard]] Result<void> set_target(DomId domid, DomId target);
@@ -108,7 +109,10 @@ class Lifecycle {
 
   // --- the Server's side -------------------------------------------------------
   /// The head got a commit. REQUIRES: with Xen; else nobody dies whose nodes are to be found.
-  void committed(std::span<const store::Change> changes) { nodes_.apply(changes); }
+  void committed(std::span<const store::Change> changes) {
+    assert(with_xen());
+    nodes_.apply(changes);
+  }
 
  private:
   /// Records a change and carries it out. The request being handled, if there is one, is done with

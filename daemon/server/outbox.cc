@@ -1,6 +1,7 @@
 #include "daemon/server/outbox.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <vector>
 
 #include "daemon/server/observer.hh"
@@ -65,6 +66,7 @@ void Outbox::forget(const Message& message) {
     --events_;
     event_bytes_ -= bytes;
     if (!queued_events_.empty()) {
+      assert(bytes_ != nullptr);
       const auto text = queued_events_.find(bytes_->view(message.end - message.size, message.end));
       if (text != queued_events_.end()) queued_events_.erase(text);
     }

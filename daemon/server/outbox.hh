@@ -2,6 +2,7 @@
 // record it depends on is safe (docs/architecture.md, "Journal").
 #pragma once
 
+#include <cassert>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -38,12 +39,15 @@ class Outbox {
 
   /// Charges each message to `account` until it is sent or dropped (G6).
   /// REQUIRES: nothing is queued.
-  void charge_to(std::shared_ptr<Account> account) { account_ = std::move(account); }
+  void charge_to(std::shared_ptr<Account> account) {
+    assert(messages_.empty());
+    account_ = std::move(account);
+  }
 
   /// Stores messages in `bytes` from now on. Without it, that is before attach() and after
   /// detach(), messages are dropped. `bytes` may hold whole messages of an earlier process, which
   /// were sent up to the position `sent`; the rest may leave, and its events count as queued at
-  /// `now_us`. REQUIRES: charge_to() was called before, if the connection has an account.
+  /// `now_us`. If the connection has an account, call charge_to() first.
   void attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us);
   /// Drops all messages that were not sent.
   void detach() noexcept;
@@ -158,7 +162,8 @@ class Outbox {
   /// Returns how many.
   template <typename Goes>
   std::size_t drop(const Goes& goes);
-  /// Takes a message out of all counts. REQUIRES: its bytes are still there.
+  /// Takes a message out of all counts. REQUIRES: its bytes are still there, unless queued_events_
+  /// is empty.
   void forget(const Message& message);
   /// Replaces all bytes from the position `from` on by `rest`.
   void replace(std::uint64_t from, std::string_view rest, std::uint64_t may_leave);

@@ -2,6 +2,7 @@
 // the process.
 #pragma once
 
+#include <cassert>
 #include <cstdint>
 #include <string>
 
@@ -34,6 +35,7 @@ class TransactionLog {
   /// Drops what belongs to transactions that have ended, where that is most of it. REQUIRES: all of
   /// it is published. `table`: of the entries' permissions.
   void compact(store::PermTable& table) {
+    assert(bytes_.published_end() == bytes_.end());
     if (ended_ > 0) drop_ended(table);
   }
 

@@ -1,6 +1,7 @@
 #include "daemon/server/watch_trie.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <cstring>
 #include <memory>
 
@@ -254,6 +255,7 @@ void WatchTrie::add(std::string_view path, std::optional<std::uint32_t> depth, I
     const std::size_t before = node->bytes();
     const Entry entry{owner, id, depth ? std::min(*depth, kNoDepth - 1) : kNoDepth};
     const auto at = std::ranges::lower_bound(node->entries, entry.key(), {}, &Entry::key);
+    assert(at == node->entries.end() || at->key() != entry.key());
     node->entries.insert(at, entry);
     if (!root) bytes_ += node->bytes() - before;
   } catch (...) {

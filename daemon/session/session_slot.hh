@@ -180,7 +180,7 @@ class SessionSlot {
 
   SessionSlot(const AreaFile& file, std::uint32_t index, std::uint64_t block, std::uint64_t data,
               std::uint64_t output_limit, std::uint64_t log_limit, bool is_private) noexcept;
-  /// Prepares the slot for a new connection. REQUIRES: it is free, and its control page has memory.
+  /// Prepares a free slot for a new connection. The area has given its control page memory.
   void initialize() noexcept;
   /// For SessionArea::adopt(): counts the bytes that were sent and not noted, and opens the
   /// streams.

@@ -95,7 +95,7 @@ class SessionStream {
   /// Makes [begin_, published_end) at origin_ the published content.
   void publish_content(std::uint64_t published_end) noexcept;
   void give_back_tail() noexcept;
-  /// Frees everything but `keep` bytes. REQUIRES: view() is empty.
+  /// Frees all memory but the first `keep` bytes. Any content behind them is lost.
   void shrink(std::uint64_t keep) noexcept;
 
   const AreaFile* file_;

@@ -1,5 +1,7 @@
 #include "daemon/supervisor/programs.hh"
 
+#include <cassert>
+
 #include <spdlog/spdlog.h>
 
 #include "store/crash_point.hh"
@@ -59,6 +61,7 @@ bool Programs::check_time(Clock::time_point now) {
 }
 
 void Programs::go_back(int status) {
+  assert(is_on_trial());
   current_ = std::move(*previous_);
   end_trial();
   spdlog::error("supervisor: the live update failed ({}); starting {} again",

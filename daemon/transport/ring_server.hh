@@ -146,7 +146,7 @@ class RingServer final : public Rings {
   [[nodiscard]] bool may_reconnect(const Ring& ring) const;
   void reconnect(Ring& ring);
   /// Resets the slot's streams and the page's indices, and tells the guest (words `error` and
-  /// `connection` of the page). REQUIRES: the journal's last record is the cause of the reset.
+  /// `connection` of the page). The journal's last record must be the cause of the reset.
   void begin_anew(Ring& ring);
   void freeze(Ring& ring, const Offence& offence);
   void note_touched(Ring& ring);

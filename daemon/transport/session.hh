@@ -64,8 +64,8 @@ class Session {
   void discard_output();
   /// Call it after sending: frees the memory of a large output when all of it was sent.
   void output_sent() noexcept;
-  /// Begins a new session in the same slot: drops the rest of the input, and publishes. REQUIRES:
-  /// the session is new, or Server::freeze() or reset_ring() was called before.
+  /// Begins a new session in the same slot: drops the rest of the input, and publishes. Unless the
+  /// session is new, call Server::freeze() or reset_ring() first.
   void begin_anew(Server& server);
 
  private:

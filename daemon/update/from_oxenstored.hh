@@ -46,9 +46,9 @@ struct Oxenstored {
                                                         std::vector<std::string>& notes);
 
 /// This process becomes oxenstored again, which finds its state and its descriptors where it left
-/// them. Whoever asked for the update is told `why` first, if it asks within two seconds. REQUIRES:
-/// no descriptor of oxenstored's was changed. Returns only if it failed, with the reason: there is
-/// no such state, or the program that wrote it is gone.
+/// them. Whoever asked for the update is told `why` first, if it asks within two seconds. Call it
+/// only while oxenstored's descriptors are unchanged. Returns only if it failed, with the reason:
+/// there is no such state, or the program that wrote it is gone.
 [[nodiscard]] process::StartError go_back(const Oxenstored& former, std::string_view why);
 
 }  // namespace vxs::swap

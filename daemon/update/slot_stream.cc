@@ -1,6 +1,7 @@
 #include "daemon/update/slot_stream.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <cstring>
 #include <span>
 
@@ -28,6 +29,7 @@ std::string front_of(std::size_t frame_bytes) {
 }  // namespace
 
 std::string missing_front(std::string_view rest) {
+  assert(!rest.empty() && rest.size() < protocol::kHeaderSize + protocol::kMaxPayload);
   const std::size_t most = protocol::kHeaderSize + protocol::kMaxPayload;
   if (rest.size() <= protocol::kMaxPayload) return front_of(protocol::kHeaderSize + rest.size());
   // Longer than any payload: so part of the header is in it, and what is there of the length must

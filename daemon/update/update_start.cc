@@ -1,5 +1,7 @@
 #include "daemon/update/update_start.hh"
 
+#include <cassert>
+
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
 #include <sys/wait.h>
@@ -48,6 +50,7 @@ process::StartResult<void> UpdateStart::take_note(supervisor::Inheritance& inher
 
 tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
                                                      const store::RecoveryReport& report) {
+  assert(on_trial());
   if (report.last_seq != note_->seq) {
     return tl::unexpected(fmt::format("its state is that at Seq {}, and the old one's at {}",
                                       report.last_seq, note_->seq));

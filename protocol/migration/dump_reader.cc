@@ -1,6 +1,7 @@
 #include "protocol/migration/dump_reader.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <charconv>
 #include <limits>
 #include <optional>
@@ -53,7 +54,9 @@ std::string describe(const DumpError& error) {
 
 bool DumpReader::knows(std::string_view text) noexcept { return text.starts_with(kFirstLine); }
 
-DumpReader::DumpReader(std::string_view text) : text_(text), at_(kFirstLine.size()), line_(1) {}
+DumpReader::DumpReader(std::string_view text) : text_(text), at_(kFirstLine.size()), line_(1) {
+  assert(knows(text));
+}
 
 tl::unexpected<DumpError> DumpReader::fail(std::string_view reason) {
   failed_ = true;

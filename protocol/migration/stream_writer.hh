@@ -15,7 +15,8 @@ namespace vxs::protocol::migration {
 /// put() returns false, and appends nothing, for what no record can hold: a path, token or value
 /// over 65534 or 65535 bytes, over 65535 permissions or quotas, input over 65535 bytes, output over
 /// kMaxBodyBytes, a connection id of 0, more `partial` than output, a NUL within a string, a
-/// committed node without permissions. REQUIRES: paths are well-formed.
+/// committed node without permissions. The syntax of paths is not checked: the caller passes
+/// well-formed ones.
 class StreamWriter {
  public:
   /// Appends the stream's header. `out` must outlive the writer.

@@ -2,6 +2,7 @@
 // `client.hh` sends them; tests have an etcd in memory.
 #pragma once
 
+#include <cassert>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -59,8 +60,10 @@ class Etcd {
   [[nodiscard]] virtual tl::expected<void, std::string> compact(std::int64_t revision) = 0;
 };
 
-/// The first key behind all that begin with `prefix`. REQUIRES: its last byte is not 255.
+/// The first key behind all that begin with `prefix`. REQUIRES: it is not empty, and its last byte
+/// is not 255.
 [[nodiscard]] inline std::string end_of_prefix(std::string_view prefix) {
+  assert(!prefix.empty() && prefix.back() != '\xff');
   std::string end(prefix);
   ++end.back();
   return end;

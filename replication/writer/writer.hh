@@ -7,6 +7,7 @@
 // outcome.
 #pragma once
 
+#include <cassert>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -102,7 +103,10 @@ class Writer {
   /// The daemon has records that somebody waits for.
   void wake() noexcept { woken_ = true; }
   /// Other keys of this host go with the next transaction. REQUIRES: is_serving() and !has_more().
-  void add(Batch more) { more_ = std::move(more); }
+  void add(Batch more) {
+    assert(is_serving() && !has_more());
+    more_ = std::move(more);
+  }
   /// What add() got is not in etcd yet.
   [[nodiscard]] bool has_more() const noexcept { return !more_.empty(); }
   /// The daemon has ended: copy the rest and leave the store to others.

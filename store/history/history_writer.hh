@@ -77,7 +77,7 @@ class HistoryWriter {
   /// True if the writer before this one died with a summary that was not written. Until complete()
   /// the tree lacks it, and records are applied as well as they fit.
   [[nodiscard]] bool lacks_summary() const noexcept { return lacks_summary_; }
-  /// Makes up for it: `tree` is the state after record `seq`, with these domains. REQUIRES: the
+  /// Makes up for it: `tree` is the state after record `seq`, with these domains. Call it when the
   /// records up to there were added, and none after.
   [[nodiscard]] HistoryResult<void> complete(const Tree& tree, Seq seq, std::int64_t time_us,
                                              std::span<const DomainLife> domains = {});
@@ -145,7 +145,7 @@ class HistoryWriter {
   HistoryResult<void> follow_minutes(std::size_t most);
   /// True: there was something to do, and may be more.
   HistoryResult<bool> go_on_to_size();
-  /// REQUIRES: everything is published.
+  /// Does nothing while main has commits that are not published.
   HistoryResult<void> hold_size();
   /// If one ends before this record.
   HistoryResult<void> end_epoch_before(Seq seq);

@@ -34,7 +34,7 @@ class IndexKeeper {
   }
   /// Reads those that wait, which is cheap while they are in the open pack.
   [[nodiscard]] HistoryResult<void> take_in();
-  /// Writes what is due. REQUIRES: main's commits up to here are visible.
+  /// Writes what is due. Call it only when main's commits up to here are visible.
   [[nodiscard]] HistoryResult<void> publish();
   /// Indexes up to `most` commits that were there; false when there is nothing to do.
   [[nodiscard]] HistoryResult<bool> step(std::size_t most);

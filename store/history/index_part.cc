@@ -1,6 +1,7 @@
 #include "store/history/index_part.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <numeric>
 #include <span>
 #include <utility>
@@ -67,6 +68,7 @@ bool IndexPart::has_good_ids() const noexcept {
 }
 
 ObjectId IndexPart::id(std::size_t commit) const noexcept {
+  assert(commit < size());
   return ObjectId::from_raw(ids_.substr(commit * ObjectId::kSize, ObjectId::kSize));
 }
 

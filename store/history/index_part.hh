@@ -3,6 +3,7 @@
 // all that came before. So a part is right for as long as its commits are there, whatever refs do.
 #pragma once
 
+#include <cassert>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -94,9 +95,15 @@ class IndexBuilder {
   [[nodiscard]] std::size_t size() const noexcept { return commits_.size(); }
   /// About what it takes of memory.
   [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
-  /// REQUIRES: size() > 0, for the next two as well.
-  [[nodiscard]] const LineCommit& newest() const noexcept { return is_rising_ ? last_ : first_; }
-  [[nodiscard]] const LineCommit& oldest() const noexcept { return is_rising_ ? first_ : last_; }
+  /// REQUIRES: size() > 0, for oldest() as well.
+  [[nodiscard]] const LineCommit& newest() const noexcept {
+    assert(size() > 0);
+    return is_rising_ ? last_ : first_;
+  }
+  [[nodiscard]] const LineCommit& oldest() const noexcept {
+    assert(size() > 0);
+    return is_rising_ ? first_ : last_;
+  }
   /// The bytes of the file.
   [[nodiscard]] std::string encode() const;
   /// Gives back what was taken for commits to come.

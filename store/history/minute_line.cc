@@ -1,6 +1,7 @@
 #include "store/history/minute_line.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <charconv>
 #include <sstream>
 #include <utility>
@@ -192,6 +193,7 @@ std::optional<HistoryError> MinuteLine::take_damage() {
 }
 
 HistoryResult<void> MinuteLine::end_epoch(Seq seq, std::string_view boot_id) {
+  assert(!is_behind());
   if (auto done = end_minute(); !done) return done;
   if (seq != ended_) {  // a writer that died did not say so before
     const std::string author = person();

@@ -41,7 +41,7 @@ class MinuteLine {
   [[nodiscard]] bool has_more() const noexcept {
     return is_behind() || (below_ && below_->has_more());
   }
-  /// Makes visible what is due. REQUIRES: the commits above up to here are.
+  /// Makes visible what is due. The commits above, up to here, must be visible already.
   [[nodiscard]] HistoryResult<void> publish_if_due();
   /// Ends the minute, says that the epoch ends with record `seq`, and makes all visible. Then tip()
   /// has the tree of main's head. REQUIRES: !is_behind().

@@ -1,6 +1,7 @@
 #include "store/history/minute_text.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <charconv>
 #include <vector>
 
@@ -75,10 +76,12 @@ bool MinuteText::stands_alone(std::string_view message) noexcept {
 }
 
 bool MinuteText::takes(std::string_view message, std::int64_t time_us) const noexcept {
+  assert(!empty());
   return time_us / width_us_ == time_us_ / width_us_ && boot_of(message) == boot_;
 }
 
 void MinuteText::add(std::string_view message, std::int64_t time_us) {
+  assert(empty() || takes(message, time_us));
   const std::string_view domain = text_trailer(message, "Domain");
   if (empty()) {
     only_ = message;

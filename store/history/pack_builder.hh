@@ -2,6 +2,7 @@
 // is 10 to 1000 times faster than libgit2. git fsck and libgit2's indexer judge it in the tests.
 #pragma once
 
+#include <cassert>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -84,7 +85,10 @@ class PackBuilder {
   PackBuilder() = default;
 
   /// From now on a large pack is streamed to a file. REQUIRES: object_count() == 0.
-  void spool_to(PackSpool spool) { stream_ = PackStream(std::move(spool)); }
+  void spool_to(PackSpool spool) {
+    assert(object_count() == 0);
+    stream_ = PackStream(std::move(spool));
+  }
   /// Why the file cannot be written, if so. A caller that adds much looks here now and then, and
   /// gives up.
   [[nodiscard]] const std::optional<IoError>& failure() const noexcept { return stream_.failure(); }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <cerrno>
 #include <charconv>
 #include <map>
@@ -359,6 +360,7 @@ HistoryResult<void> PackKeeper::begin_joining(std::vector<std::string> names) {
 }
 
 HistoryResult<bool> PackKeeper::go_on_joining(Clock::time_point now) {
+  assert(joining_ != nullptr);
   auto done = join_some(now);
   if (!done || *done) joining_.reset();
   return done;

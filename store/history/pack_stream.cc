@@ -1,6 +1,7 @@
 #include "store/history/pack_stream.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <cerrno>
 #include <utility>
 
@@ -36,7 +37,10 @@ void PackStream::reset() {
   tail_ = kEmptyHeader;
 }
 
-void PackStream::shrink() noexcept { tail_.shrink_to_fit(); }
+void PackStream::shrink() noexcept {
+  assert(size() == kEmptyHeader.size());
+  tail_.shrink_to_fit();
+}
 
 IoResult<void> PackStream::spill() {
   if (file_ == nullptr) {
@@ -64,6 +68,7 @@ IoResult<void> PackStream::sync() {
 
 std::optional<std::string_view> PackStream::read(std::uint64_t offset, std::size_t size,
                                                  std::string& room) const {
+  assert(offset + size <= this->size());
   if (in_memory(offset)) return std::string_view(tail_).substr(offset - tail_at_);
   if (!file_->read_at(offset, size, room) || room.size() < size) return std::nullopt;
   return room;

@@ -58,6 +58,7 @@ std::unique_ptr<ShadowDir> ShadowDir::take_child(std::string_view git_name) {
 }
 
 bool ShadowDir::write(PackBuilder& pack, ObjectHasher& hasher) {
+  assert(std::ranges::none_of(children, [](const auto& child) { return child->dirty; }));
   if (meta_dirty) {
     const auto entry = find_entry(tree.bytes(), ".meta");
     if (meta.bytes().empty()) {

@@ -1,6 +1,7 @@
 #include "store/history/shadow_tree.hh"
 
 #include <algorithm>
+#include <cassert>
 #include <map>
 
 #include "protocol/path.hh"
@@ -265,6 +266,7 @@ HistoryResult<ObjectId> ShadowTree::flush() {
 std::vector<std::string> ShadowTree::take_splits() { return std::exchange(splits_, {}); }
 
 HistoryResult<bool> ShadowTree::split(std::string_view path) {
+  assert(dirty_.empty());
   const auto found = find_directory(path);
   if (!found) return tl::unexpected(found.error());
   ShadowDir* dir = *found;

@@ -79,8 +79,8 @@ class ShadowTree {
   [[nodiscard]] HistoryResult<bool> split(std::string_view path);
 
   /// Forgets directories not used since the last trim, and if that is not enough all but the root,
-  /// when memory() is above `budget` bytes. They are read back when needed. REQUIRES: flushed; no
-  /// ShadowDir found before is used after.
+  /// when memory() is above `budget` bytes. They are read back when needed. Directories that are
+  /// not flushed stay. A ShadowDir found before must not be used afterwards.
   void trim(std::size_t budget);
   [[nodiscard]] std::size_t memory() const noexcept { return memory_; }
 

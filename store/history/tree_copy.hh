@@ -5,7 +5,7 @@
 
 namespace vxs::store {
 
-/// What an object shares with the one that was in its place. REQUIRES: `before` lies at `place`.
+/// What an object shares with the one that was in its place. `place` is where `before` lies.
 [[nodiscard]] DeltaBase delta_base(const PackPlace& place, std::string_view now,
                                    std::string_view before);
 

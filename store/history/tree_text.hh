@@ -1,6 +1,7 @@
 // A Git tree object's bytes: finding, adding, patching and removing entries in place.
 #pragma once
 
+#include <cassert>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -31,7 +32,10 @@ class Versioned {
   void load(std::string bytes, const ObjectId& id, const PackPlace& place);
   /// The object `id` exists in the repository: if the bytes turn out to be its, write() has nothing
   /// to do. REQUIRES: nothing loaded or written.
-  void expect(const ObjectId& id) noexcept { id_ = id; }
+  void expect(const ObjectId& id) noexcept {
+    assert(id_.is_null());
+    id_ = id;
+  }
   /// Writes the bytes as an object unless they are those of id(); returns true if id() changed.
   bool write(ObjectType type, PackBuilder& pack, ObjectHasher& hasher);
 
@@ -70,7 +74,8 @@ bool for_each_entry(std::string_view tree, Visit&& visit) {
   return at == tree.size();
 }
 
-/// Adds an entry where git's order wants it. REQUIRES: no entry has this name.
+/// Adds an entry where git's order wants it. It does not look for an entry of the same name: the
+/// caller does.
 void insert_entry(Versioned& tree, EntryMode mode, std::string_view name, const ObjectId& id);
 void append_entry(std::string& out, EntryMode mode, std::string_view name, const ObjectId& id);
 void erase_entry(Versioned& tree, const TreeEntry& entry);

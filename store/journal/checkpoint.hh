@@ -35,7 +35,7 @@ inline constexpr std::size_t kMaxRingsBytes = std::size_t{32} << 20;
                                                 const CheckpointMeta& meta, const Tree& snapshot,
                                                 const SystemState& system);
 /// Second half: gives the file its name and removes older checkpoints but the one before. Any
-/// thread. REQUIRES that record `seq` is safe (Journal::safe_seq()): a checkpoint must not know
+/// thread. Call it only when record `seq` is safe (Journal::safe_seq()): a checkpoint must not know
 /// more than the journal. After an error the prepared file is gone, or (the directory could not be
 /// synced) may have its name.
 [[nodiscard]] IoResult<void> publish_checkpoint(Env& env, const CheckpointPlace& place, Seq seq);

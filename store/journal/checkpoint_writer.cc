@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <cassert>
 #include <cerrno>
 #include <unordered_map>
 #include <utility>
@@ -56,6 +57,7 @@ class BlockWriter {
 
   /// Whole, in a block of its own. A reader that does not know it knows the state all the same.
   void rings(std::string_view bytes) {
+    assert(bytes.size() <= kMaxRingsBytes);
     if (bytes.empty()) return;
     block_.append(bytes);
     close_block(Section::kRings, kBlockMaySkip);

@@ -1,5 +1,6 @@
 #include "store/journal/disk_journal.hh"
 
+#include <cassert>
 #include <cerrno>
 #include <chrono>
 #include <span>
@@ -115,6 +116,7 @@ bool DiskJournal::probe() {
 }
 
 IoResult<void> DiskJournal::begin_anew() {
+  assert(safe_seq() == last_seq());
   std::unique_lock lock(mutex_);
   if (lost_) return tl::unexpected(failure_);
   anew_ = repair_wanted_ = true;

@@ -178,7 +178,7 @@ class Journal {
   /// False: somebody removed the file that records are written to.
   [[nodiscard]] virtual bool is_in_place() const { return true; }
   /// Continues in a new segment, after somebody removed the directory and it was made again.
-  /// REQUIRES: the directory has a checkpoint at last_seq(), and that record is safe. Error:
+  /// The directory must have a checkpoint at last_seq(). REQUIRES: that record is safe. Error:
   /// records still go to the removed file.
   [[nodiscard]] virtual IoResult<void> begin_anew() { return {}; }
 

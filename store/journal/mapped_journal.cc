@@ -1,6 +1,7 @@
 #include "store/journal/mapped_journal.hh"
 
 #include <atomic>
+#include <cassert>
 #include <utility>
 
 #include "store/crash_point.hh"
@@ -52,6 +53,7 @@ void MappedJournal::begin(const SegmentOpening& opening, Begin /*how*/) {
 }
 
 IoResult<void> MappedJournal::begin_anew() {
+  assert(safe_seq() == last_seq());
   if (preparer_.started()) collect_prepared();
   store_->discard(std::move(next_));  // it may be of the directory before
   auto made = store_->create(0, kFirstBytes);

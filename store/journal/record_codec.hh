@@ -44,8 +44,8 @@ class RecordEncoder {
   /// path or permissions where its kind needs them, a kind out of range, a state change
   /// without the name it is about).
   [[nodiscard]] bool measure(const Record& record, std::size_t& size);
-  /// Writes exactly the measured bytes. REQUIRES: measure() of the same, unchanged record came last
-  /// and returned true.
+  /// Writes exactly the measured bytes. The last measure() must have been of the same, unchanged
+  /// record, and have returned true.
   void write(const Record& record, char* out) const;
 
   [[nodiscard]] static RecordType type_of(const Record& record) noexcept;

@@ -1,5 +1,6 @@
 #include "store/journal/written_journal.hh"
 
+#include <cassert>
 #include <utility>
 
 namespace vxs::store {
@@ -17,6 +18,7 @@ void WrittenJournal::begin(const SegmentOpening& opening, Begin how) {
 }
 
 IoResult<void> WrittenJournal::begin_anew() {
+  assert(safe_seq() == last_seq());
   auto begun = writer_.begin_anew();
   failure_ = begun ? IoError{} : begun.error();
   return begun;

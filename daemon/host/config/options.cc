@@ -5,6 +5,7 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <array>
+#include <cassert>
 #include <cstdlib>
 #include <filesystem>
 #include <functional>
@@ -291,6 +292,7 @@ class CommandLine {
   /// REQUIRES: read(). `file`: to be read in the place of the one that it names.
   tl::expected<Config, ConfigError> configure(const Environment& environment,
                                               const std::string& file = {}) {
+    assert(app_.parsed());
     const auto say = [this](Config& config) {
       config_ = std::move(config);
       app_.parse(argc_, argv_);

@@ -12,7 +12,7 @@ namespace vxs::process {
 /// process, or no descriptor or thread is left: errno says so.
 [[nodiscard]] Descriptor end_of(pid_t pid);
 
-/// Sends a signal to the process, unless it has ended. REQUIRES: `end` is end_of(pid).
+/// Sends a signal to the process, unless it has ended. `end` must come from end_of(pid).
 void send_signal(const Descriptor& end, pid_t pid, int number) noexcept;
 
 }  // namespace vxs::process
