@@ -1,5 +1,5 @@
-// What `.special/domains` of the repository says of a domain (docs/git-layout.md, "Lives"): texts
-// in and out, no repository.
+// What `.special/domains` of the repository says of a domain (docs/git-layout.md, "`.special/`").
+// Converts texts and does not touch the repository.
 #pragma once
 
 #include <array>

@@ -16,9 +16,9 @@
 
 namespace vxs::store {
 
-/// Each commit that a ref leads to is written once, after its parents, into a pack of the stretch
-/// that it is in, or of the one that goes last. Nothing of the old history changes until take_place_of_old(). After an error it
-/// must be given up.
+/// Writes each commit that a ref leads to once, after its parents. The commit goes into a pack of
+/// its own stretch, or of the stretch that is removed last. The old history does not change until
+/// finish_rewrite(). After an error this object must be given up.
 class HistoryRewrite {
  public:
   /// The first three outlive it.

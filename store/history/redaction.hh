@@ -1,4 +1,4 @@
-// Which values do not belong into history (docs/git-layout.md, "Redacted values"). Pure.
+// The rules that keep values out of history (docs/git-layout.md, "The tree"). Pure.
 #pragma once
 
 #include <string>

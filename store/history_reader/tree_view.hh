@@ -36,7 +36,7 @@ class TreeView {
   [[nodiscard]] ReadResult<std::optional<HistoryNode>> find(std::string_view path) const;
 
   /// Any bytes; a special node has none. `is_left_out` becomes true if history does not have the
-  /// value, but at most something in its place (docs/git-layout.md, "Redacted values").
+  /// value, but at most something in its place (docs/git-layout.md, "The tree").
   [[nodiscard]] ReadResult<std::string> value(const HistoryNode& node,
                                               bool* is_left_out = nullptr) const;
   /// Errors: kUnreadable for a `.meta` that is missing or breaks the format.

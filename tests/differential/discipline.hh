@@ -1,16 +1,14 @@
 // The rules that keep transactions comparable.
 //
-// 4.17 decides by generations and copies nodes lazily (E1, E2); vxenstored
-// takes a snapshot and replays (design section 4). The two give the same
-// answers exactly when nothing a transaction touches is changed from outside
-// while it is open. So the tree below / is divided into regions; an open
-// transaction owns one, is confined to it, and nobody else writes there.
-// A domain's coming and going, and a new target, change what was known of domains, and its death
-// removes nodes anywhere: only while no transaction is open.
-// 4.17 keeps a dead domain, its page and its watches as long as a domain has it as target: a target
-// goes only after or together with what has it, and nothing is its own target by a detour.
-// Whatever no region covers (/, /tool, special names, a region's own
-// existence) changes only while no transaction is open.
+// 4.17 decides by generations and copies nodes lazily (E1, E2); vxenstored takes a snapshot and
+// replays (docs/architecture.md, "Transactions"). The two give the same answers exactly when
+// nothing a transaction touches is changed from outside while it is open. So the tree below / is
+// divided into regions; an open transaction owns one, is confined to it, and nobody else writes
+// there. A domain's coming and going, and a new target, change what was known of domains, and its
+// death removes nodes anywhere: only while no transaction is open. 4.17 keeps a dead domain, its
+// page and its watches as long as a domain has it as target: a target goes only after or together
+// with what has it, and nothing is its own target by a detour. Whatever no region covers (/, /tool,
+// special names, a region's own existence) changes only while no transaction is open.
 #pragma once
 
 #include <array>

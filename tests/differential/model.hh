@@ -1,5 +1,5 @@
-// What transactions must do, in the simplest form that can be written: trees
-// are copied whole, a commit replays every request (design section 4).
+// What transactions must do, in the simplest form that can be written: trees are copied whole, a
+// commit replays every request (docs/architecture.md, "Transactions").
 #pragma once
 
 #include <cstdint>

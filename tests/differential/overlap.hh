@@ -1,7 +1,7 @@
-// The second part: overlapping transactions, where 4.17 and vxenstored decide
-// by different rules (E1-E4 against design section 4). One daemon is compared
-// with the model in model.hh; the stock daemon is held against the same model
-// where transactions do not overlap, which shows that the model is right.
+// The second part: overlapping transactions, where 4.17 and vxenstored decide by different rules
+// (E1-E4 against docs/architecture.md, "Transactions"). One daemon is compared with the model in
+// model.hh; the stock daemon is held against the same model where transactions do not overlap,
+// which shows that the model is right.
 #pragma once
 
 #include <cstdint>

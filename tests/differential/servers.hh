@@ -5,8 +5,8 @@
 
 namespace vxs::differential {
 
-// The packaged C xenstored with every domid known, as vxenstored has it
-// without Xen (design section 8).
+// The packaged C xenstored with every domid known, as vxenstored has it without Xen
+// (docs/architecture.md, "Domains and rings").
 StartServer stock_c();
 // The packaged oxenstored, likewise: known to differ in many items.
 StartServer stock_ocaml();
