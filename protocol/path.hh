@@ -20,7 +20,7 @@ namespace vxs::protocol {
 inline constexpr std::size_t kGuestPathLimit = 2048;
 inline constexpr std::size_t kPrivilegedPathLimit = 3072;
 
-/// Who names a path, and for which request.
+/// The caller that names a path, and the kind of request.
 struct PathContext {
   /// Relative paths start at /local/domain/<base_domid> (C4).
   DomId base_domid = 0;

@@ -21,8 +21,8 @@ enum class ChangeKind : std::uint8_t {
   kSetPerms = 4,  ///< an existing node gets permissions
 };
 
-/// One step. The views point into memory of whoever made the change (a request
-/// buffer, a branch's arena, a journal record) and live as long as that.
+/// One step. The views point into memory of the change's maker (a request buffer, a branch's arena,
+/// a journal record) and live as long as that memory.
 struct Change {
   ChangeKind kind = ChangeKind::kWrite;
   /// kCreate only: an ancestor made on the way (fires no event, B2) rather than

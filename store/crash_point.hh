@@ -1,10 +1,9 @@
 // A named place in the program at which tests end the process (docs/crash-points.md has them all).
 //
-// It costs one instruction that does nothing: the program that is tested is the one that is
-// shipped. Its address and its name stand in a section that is never loaded; who wants the process
-// to end there writes a breakpoint over the instruction, in the memory of the running process, and
-// SIGTRAP ends it as SIGKILL would: no instruction of ours runs any more
-// (tests/crash/kept/crash_points.hh).
+// A crash point costs one instruction that does nothing, so the tested program is the shipped one.
+// Its address and name are in a section that is never loaded. A test writes a breakpoint over the
+// instruction in the running process. SIGTRAP then ends the process as SIGKILL would: no
+// instruction of ours runs any more (tests/crash/kept/crash_points.hh).
 #pragma once
 
 #if defined(__x86_64__) || defined(__aarch64__)

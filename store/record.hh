@@ -24,7 +24,7 @@ struct RequestId {
   friend bool operator==(const RequestId&, const RequestId&) = default;
 };
 
-/// Who caused a record. Socket clients all act as dom0; SO_PEERCRED tells them apart.
+/// The client that caused a record. Socket clients all act as dom0; SO_PEERCRED tells them apart.
 struct Origin {
   DomId domid = 0;
   Incarnation incarnation = 0;
@@ -35,8 +35,8 @@ struct Origin {
       command{};  ///< the peer's /proc/PID/comm at its first request; guest-like: escape it
   /// The connection's request that is carried out with this record; 0: none.
   std::uint64_t ordinal = 0;
-  /// Who started the peer's process (daemon/host/process/peer_process.hh). Only the connection's
-  /// first record in a run of the daemon has it; later ones name that one.
+  /// The program that started the peer's process (daemon/host/process/peer_process.hh). Only the
+  /// connection's first record in a run of the daemon has it; later records refer to that one.
   std::string_view started_by{};
   Seq first_seq = 0;
 };

@@ -55,7 +55,7 @@ struct DomainKnown {
   DomId domid = 0;
   Incarnation incarnation = 0;            ///< given by the daemon or Xen, never 0 for a guest
   std::array<std::uint8_t, 16> handle{};  ///< Xen's UUID of it
-  std::uint64_t unique_id = 0;            ///< Xen's; 0: nobody heard it
+  std::uint64_t unique_id = 0;            ///< Xen's; 0: unknown
   friend bool operator==(const DomainKnown&, const DomainKnown&) = default;
 };
 

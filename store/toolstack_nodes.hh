@@ -1,5 +1,5 @@
-// What a toolstack writes of each domain it makes: by these nodes a domain is known again where
-// nothing else says who had its number.
+// The nodes that a toolstack writes for each domain it makes. They identify a domain when nothing
+// else says which one had its domid.
 #pragma once
 
 #include <array>

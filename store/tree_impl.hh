@@ -12,8 +12,8 @@
 
 namespace vxs::store {
 
-/// Frees what nobody references any more, however deep, without memory of its own: dead nodes are
-/// chained through a field they no longer need.
+/// Frees unreferenced nodes at any depth without allocating: dead nodes are chained through a field
+/// they no longer need.
 class Reaper {
  public:
   explicit Reaper(TreeStats& stats) noexcept : stats_(stats) {}

@@ -1,4 +1,4 @@
-// What an answer was, in eight bytes: enough to see in another process whether it is the same.
+// An eight-byte hash of an answer, so that another process can check that it gets the same answer.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
-// What a transaction has executed, as bytes that outlive the process: from them Branch::resume()
-// makes the transaction again.
+// The requests of a transaction as bytes that outlive the process. Branch::resume() makes the
+// transaction again from them.
 //
 // A log holds the transactions of one connection, interleaved as they came: one entry when a
 // transaction starts, one for every operation it executes, one when it ends. The log's owner knows

@@ -1,5 +1,5 @@
-// The live tree: the newest version, who changed it last, and what its
-// snapshots pin. The deterministic core's state besides branches.
+// The live tree: the newest version, the authors of recent changes, and the memory that snapshots
+// pin.
 #pragma once
 
 #include <cstdint>
@@ -28,8 +28,8 @@ class Head {
   /// runs before the misfit (store::run_length()).
   [[nodiscard]] bool commit(std::span<const store::Change> changes, Seq seq, DomId author);
 
-  /// From now on `ledger` hears of every change of this head; what is there already it counts for
-  /// itself (NodeLedger::add_tree). It must outlive the Head; nullptr: nobody.
+  /// From now on `ledger` hears of every change of this head. The ledger counts existing nodes
+  /// itself (NodeLedger::add_tree), and must outlive the Head. nullptr: no ledger.
   void set_ledger(NodeLedger* ledger) noexcept { ledger_ = ledger; }
 
   /// An earlier version as a Head of its own, without recent changes: for moving bases to it.
@@ -37,7 +37,7 @@ class Head {
     return {stats_, table_, std::move(tree), seq};
   }
 
-  /// Who changed what lately, to name the culprit of a conflict.
+  /// The recent changes and their authors, to name the cause of a conflict.
   [[nodiscard]] const RecentChanges& recent_changes() const noexcept { return recent_; }
 
   /// Bytes of nodes that only snapshots keep alive (bases and overlays of branches, a checkpoint in

@@ -17,7 +17,7 @@ constexpr std::string_view kOk{"OK\0", 3};
 Answer failure(Error error) { return Answer{.ok = false, .error = error, .data = {}}; }
 Answer success(std::string_view data = kOk) { return Answer{.ok = true, .data = data}; }
 
-/// C14: what a caller without the needed rights, or before a missing node, is told.
+/// C14: the error for a caller that lacks the needed rights, or names a missing node.
 Answer refuse(const Tree::Lookup& found, const Caller& caller, Rights wanted) {
   const bool may_know = (rights_of(caller, *found.ancestor->perms()) & wanted) != 0;
   if (found.node == nullptr && may_know) return failure(Error::kNoent);

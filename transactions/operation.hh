@@ -59,8 +59,8 @@ struct Answer {
 /// Longest reply payload (A6, B0.6).
 inline constexpr std::size_t kMaxReply = 4096;
 
-/// Of a DIRECTORY that may be answered with protocol::kMaxLongDirectory bytes. A branch's log has
-/// two bytes for it.
+/// Marks a DIRECTORY that may be answered with protocol::kMaxLongDirectory bytes. The value fits
+/// the two bytes that a branch's log has for it.
 inline constexpr std::size_t kWholeDirectory = 65'535;
 
 /// Evaluates `operation` for `caller` on `tree`. Appends to `changes` what it does to the tree

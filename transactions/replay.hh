@@ -33,8 +33,8 @@ namespace vxs::transactions {
   return 1 + operation.path.size() / 32 + answer / 256;
 }
 
-/// A log on its way through another version of the tree. It can be replayed in portions, and may
-/// grow meanwhile.
+/// Replays a log on another version of the tree. The replay can be done in portions, and the log
+/// may grow meanwhile.
 class Replay {
  public:
   /// Replays on both versions side by side and compares the answers: whole replies, DIRECTORY_PART
@@ -75,7 +75,7 @@ class Replay {
     /// The answer's data is valid until apply().
     [[nodiscard]] Answer evaluate_on(store::PermTable& table, const Caller& caller,
                                      const Operation& operation);
-    /// What a limit `refused` stays undone.
+    /// Applies the changes of the current request, unless a limit `refused` them.
     void apply(bool refused);
     Outcome outcome_;
     bool counts_ = false;

@@ -45,7 +45,7 @@ class JournalLoss {
   /// The journal is written again, and says itself from its first segment on what does not count.
   void forget_former();
 
-  /// Ends this process. `is_last`: it was about to stop, and nobody is to go on.
+  /// Ends this process. `is_last`: the daemon was about to stop, so no other one is to follow.
   void end_process(const store::LostRecords& lost, std::int64_t now_us, bool is_last);
 
  private:

@@ -23,7 +23,7 @@ class Listener {
 
   /// The socket that the daemon before left, for Instance::acquire(); none if there is none.
   [[nodiscard]] process::KeptSocket take(supervisor::Inheritance& inheritance);
-  /// Takes the socket that Instance::acquire() opened. It outlives this object.
+  /// Takes the socket that Instance::acquire() opened. The socket outlives this object.
   void begin(process::ListenSocket& socket) noexcept { socket_ = &socket; }
   /// Gives the socket to the supervisor, which accepts on it if connections are kept.
   void keep();

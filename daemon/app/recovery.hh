@@ -29,7 +29,7 @@ struct RecoveredState {
   store::RecoveryReport report;
   /// True if connections of the process before can go on: this is the state that they know.
   bool is_known_to_clients = false;
-  /// What the newest records did for connections that go on. No events: there are none.
+  /// The events of the newest records, for connections that go on. Null if none go on.
   std::unique_ptr<ReplayedEvents> events;
   RingBeginnings ring_beginnings;
   /// False: history is switched off, or cannot go on from this state.

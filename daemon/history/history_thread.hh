@@ -81,8 +81,9 @@ class HistoryThread {
   /// with them. Calls `pump` on the main thread meanwhile, so that posted tasks run.
   void stop(std::int64_t patience_ms, const std::function<void()>& pump);
 
-  /// Makes what is safe now visible within a moment, because somebody looks, or waits for room in
-  /// the journal. Otherwise it takes up to Pace::kPublishAfter. Any thread.
+  /// Makes the records that are safe now visible in Git within a moment: for a reader of the
+  /// history, or a guest that waits for room in the journal. Otherwise it takes up to
+  /// Pace::kPublishAfter. Any thread.
   void publish_soon();
   /// How much of its file system history leaves free, from the next write on. Any thread.
   void keep_free(store::KeepFree keep) noexcept { room_.set(keep); }
@@ -201,11 +202,11 @@ class HistoryThread {
   HistoryOrders orders_;
   std::atomic<bool> abandoned_{false};  ///< patience is over: end at the next record
 
-  // Of the main thread, for moves().
+  // Used by the main thread, for moves().
   Seq seen_ = 0;  ///< durable_seq() at the last call
   std::chrono::steady_clock::time_point moved_at_;
 
-  // Of the thread.
+  // Used by the history thread.
   store::HistoryOptions options_;
   store::PermTable perms_;
   HistoryBeginning beginning_;

@@ -17,9 +17,10 @@ namespace vxs::daemon {
 /// Of one HistoryWriter, from the moment it was opened. One thread.
 class Pace {
  public:
-  /// Nobody asked: each publication costs a pack, an index and several syncs, whatever it holds.
+  /// The interval between publications unless want() is called. It is long because each publication
+  /// costs a pack, an index and several syncs, however little it holds.
   static constexpr std::chrono::seconds kPublishAfter{10};
-  /// Somebody asked: at most so often.
+  /// The shortest interval between publications after want().
   static constexpr std::chrono::milliseconds kWantedAfter{250};
   static constexpr std::chrono::milliseconds kBetweenLooks{200};
   static constexpr std::chrono::seconds kIdleAfter{1};
@@ -36,7 +37,7 @@ class Pace {
   void add() {
     if (!unpublished_since_) unpublished_since_ = Clock::now();
   }
-  /// Somebody waits for the records that are in the journal now.
+  /// Asks for an early publication of the records that are in the journal now.
   void want() noexcept { wanted_ = true; }
   /// `all`: the writer had every record that was in the journal.
   void published(bool all) {

@@ -113,7 +113,7 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   [[nodiscard]] std::uint32_t credits_back() const noexcept;
   /// Takes over a debt from credits_back(). A time that is over, or cannot be true, is no debt.
   void owe_until(std::uint32_t credits_back, std::int64_t now_us);
-  /// It appended so many bytes to a journal that has `journal_bytes` now.
+  /// The guest appended so many bytes to a journal that has `journal_bytes` now.
   void wrote(std::uint64_t bytes, std::uint64_t journal_bytes);
 
   // --- transactions::Limits ----------------------------------------------------

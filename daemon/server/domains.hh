@@ -30,7 +30,8 @@ class Domains {
   [[nodiscard]] DomId control_domid() const noexcept { return control_domid_; }
   /// A4: do sockets have the control domain's rights?
   [[nodiscard]] bool sockets_privileged() const noexcept { return store_domid_ == control_domid_; }
-  /// Their rings are there from the start: nobody could introduce them (A24, A25).
+  /// True for a domain whose ring is served from the start, because no toolstack runs yet that
+  /// could introduce it (A24, A25).
   [[nodiscard]] bool served_always(DomId domid) const noexcept {
     return domid == store_domid_ || domid == control_domid_;
   }
@@ -57,7 +58,7 @@ class Domains {
   /// The domains whose target `domid` is, known or not. A death costs no look at all others.
   [[nodiscard]] std::vector<DomId> stubs_of(DomId domid) const;
 
-  /// What a connection watches; an empty one if that is nothing. Valid until the next change.
+  /// The watches of a connection; an empty state if it has none. Valid until the next change.
   [[nodiscard]] const store::SystemState::ConnectionState& session(ConnectionId id) const noexcept;
   /// Its watches in order of registration.
   [[nodiscard]] std::vector<const store::Watch*> watches_in_order(ConnectionId id) const;
@@ -66,7 +67,7 @@ class Domains {
       const store::StateChange& change) const noexcept;
 
   [[nodiscard]] const config::QuotaSettings& configured() const noexcept { return configured_; }
-  /// The configuration has another value. It counts for domains that have none of their own.
+  /// Sets a quota's configured value, which applies to domains that have none of their own.
   void configure(config::Quota quota, std::uint32_t value) noexcept { configured_[quota] = value; }
   /// The global values. They seed domains made later only (B22).
   [[nodiscard]] config::QuotaSettings globals() const { return with(state_.global_quotas); }

@@ -29,7 +29,7 @@ Reply run_on_path(Server& server, const Request& request, OperationKind kind,
 /// never matches, and an unknown owner is refused.
 tl::expected<void, Error> bind_incarnations(Server& server, const Connection& connection,
                                             std::vector<protocol::PermEntry>& entries) {
-  // A toolstack makes domains; what it says is about those that exist now.
+  // A toolstack creates domains, so its permissions refer to the domains that exist now.
   const auto check =
       connection.caller().privileged ? Lifecycle::Check::kYes : Lifecycle::Check::kNo;
   bool first = true;

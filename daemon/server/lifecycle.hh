@@ -1,6 +1,6 @@
-// Life and death of domains: who is known, introduced, shut down, gone (conformance B14..B20,
-// F1..F14). What the handlers, the event channel of Xen and a restart do to Domains, rings and tree
-// goes through here; each change is recorded before it takes effect.
+// Life and death of domains: known, introduced, shut down, gone (conformance B14..B20, F1..F14).
+// Handlers, Xen's notifications and a restart change Domains, rings and the tree through this
+// class. Each change is recorded before it takes effect, except those of Server::record_fact().
 #pragma once
 
 #include <cassert>
@@ -81,7 +81,7 @@ class Lifecycle {
   void keep_orphans(bool keep) noexcept { options_.keep_orphans = keep; }
 
   // --- rings and Xen -----------------------------------------------------------
-  /// What Xen said of all domains, by ascending domid (F7..F10).
+  /// Compares the known domains with `now`, Xen's list of all, by ascending domid (F7..F10).
   void scan(std::span<const DomainInfo> now);
   /// The same after asking Xen; an answer that does not come is asked for again.
   void scan_now();
@@ -97,14 +97,14 @@ class Lifecycle {
   /// Attaches the store domain's own ring; an errno where that cannot be done now. Called until it
   /// can, as long as this object lives.
   using AttachOwn = std::function<HypervisorResult<Port>()>;
-  /// At start, once: serves the store domain's own ring and, in a split store, the control
-  /// domain's, whom nobody could introduce; then the rings of all domains that are still what they
-  /// were, with the watches they had. A domain that runs and is not in the state is
+  /// Call it once, at start. Serves the store domain's own ring and, in a split store, the control
+  /// domain's, because these are never introduced. Then serves the rings of all domains that are
+  /// still the same, with the watches they had. A running domain that is not in the state becomes
   /// known again if the tree names its handle. Without Xen: quotas and features only.
   void recover(std::span<const DomainInfo> now, const AttachOwn& attach_own);
-  /// Once all connections of before are there, to hear of it, and before the first request: cleans
-  /// up after the domains that recover() found gone, and removes the nodes of those that nobody
-  /// knows any more, with a line in the log for each.
+  /// Cleans up after the domains that recover() found gone, and removes the nodes of unknown
+  /// domains, with a line in the log for each. Call it before the first request, and after all
+  /// connections were resumed, so that they get the events.
   void clean_up_dead_domains();
 
   // --- the Server's side -------------------------------------------------------
@@ -121,8 +121,8 @@ class Lifecycle {
   /// The same for a change after which the request still has to be done.
   [[nodiscard]] Result<void> record_step(const store::StateChange& change);
   [[nodiscard]] Result<const Domain*> make(const DomainInfo& info);
-  /// Lines that somebody can cause again and again: one of a kind in ten seconds, for all domains
-  /// together. Guests name whom they please in permissions.
+  /// Kinds of log lines that a client can cause without end, for example by naming any domain in
+  /// permissions. One line of each kind is written in ten seconds, for all domains together.
   enum class Repeated : std::uint8_t { kNoAnswer, kNoList, kNoXen };
   void warn(Repeated kind, std::string_view sentence);
   /// By Xen's number where both sides have one. A state may have numbers that Xen does not tell us,
@@ -145,7 +145,7 @@ class Lifecycle {
   void attach_waiting();
   /// One of them. False: it still cannot be, or its port proves that another life has the domid.
   [[nodiscard]] bool attach_again(DomId domid);
-  /// What a connection may do as the stub domain of its target.
+  /// Gives the connection of a stub domain the rights of its target.
   void apply_target(DomId domid);
   /// The limits of its account are those of the state.
   void apply_quotas(DomId domid);
@@ -154,7 +154,8 @@ class Lifecycle {
   /// refuses, what is not done stays to be done.
   [[nodiscard]] Result<void> destroy(DomId domid, std::string_view how,
                                      bool completes_request = false);
-  /// It is dead, whatever the journal says: nobody serves it, and clean_up_some() does the rest.
+  /// Treats the domain as dead even if the journal has no record of that yet. The domain is no
+  /// longer served, and clean_up_some() does the rest.
   void die(DomId domid);
   /// Removes the nodes of `domid` and takes it out of all lists: of nodes that it did not own, of
   /// `most` at once. Returns whether that was all.
@@ -185,7 +186,7 @@ class Lifecycle {
   std::set<DomId> dead_;  ///< to be cleaned up after, as soon as the journal can take it
   bool cleans_up_ = false;
   std::set<DomId> unattached_;  ///< alive, but their rings could not be attached at the restart
-  std::map<DomId, AttachOwn> attach_served_;  ///< of those that nobody introduces
+  std::map<DomId, AttachOwn> attach_served_;  ///< of domains that are never introduced
   std::int64_t attach_due_us_ = 0;
   logging::RateLimiter limiter_;  ///< of warn()
   bool scan_due_ = false;         ///< what Xen said last was not all carried out

@@ -1,4 +1,4 @@
-// What live update says in more than one place.
+// Texts of live update that more than one file uses.
 #pragma once
 
 namespace vxs::daemon {

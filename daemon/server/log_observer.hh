@@ -16,14 +16,14 @@ class LogObserver final : public Observer {
 
   using Poison = std::function<void(const Connection& connection, const protocol::Header& header,
                                     std::string_view payload)>;
-  /// Who keeps requests that killed two processes in a row.
+  /// Sets the function that saves a request which killed two processes in a row.
   void on_poison(Poison keep) { on_poison_ = std::move(keep); }
 
   using EndProcess = std::function<void(const store::IoError& cause)>;
-  /// Who ends the process when records were lost: it does not return.
+  /// Sets the function that ends the process when records were lost. `end` must not return.
   void on_records_lost(EndProcess end) { on_records_lost_ = std::move(end); }
 
-  /// After the trace was switched: wants() says what it wants.
+  /// Call it after the trace was switched, so that wants() follows the new setting.
   void trace_changed() noexcept;
 
   void request_in(const Connection& connection, const protocol::Header& header,

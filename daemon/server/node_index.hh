@@ -2,9 +2,9 @@
 // dies, without a walk over the whole tree (conformance F9, C16). Nodes that name no guest cost
 // nothing here.
 //
-// After a restart it is built a little at a time, so that nobody waits for it: a walk over what the
-// tree was when it began, which takes every path as the head has it now. Whatever is changed
-// meanwhile is in the index at once, and the walk finds it there.
+// After a restart the index is built a little at a time, so that no request waits for it. A walk
+// visits the paths of a snapshot and indexes each as the head has it now. A node that changes
+// meanwhile enters the index at once, and the walk finds it there.
 #pragma once
 
 #include <cstddef>
@@ -29,7 +29,7 @@ namespace vxs::daemon {
 /// names a guest. One thread.
 class NodeIndex {
  public:
-  /// `domains` says who is permanent; it outlives the index.
+  /// `domains` says which domains are permanent, and outlives the index.
   explicit NodeIndex(const Domains& domains) : domains_(domains) {}
 
   /// Begins anew from a tree, which is looked at a little at a time: build() it. O(1).

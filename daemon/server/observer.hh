@@ -1,5 +1,5 @@
-// What the dispatcher tells the world that is neither a reply nor a record:
-// trace lines, log lines. Every call is cheap when nobody listens.
+// Receives the server's output other than replies and records: trace lines and log lines. Every
+// call is cheap while tracing and logging are off.
 #pragma once
 
 #include <cstdint>
@@ -45,8 +45,8 @@ class Observer {
   virtual void poison(const Connection& /*connection*/, const protocol::Header& /*header*/,
                       std::string_view /*payload*/) {}
 
-  /// The journal lost records that nobody was told of, and the state in memory has them: the
-  /// process has to end, and the next one goes on from what is safe. Returns in tests only.
+  /// The journal lost records that the state in memory has. No client was told of them. The process
+  /// has to end, so that the next one goes on from the safe state. Returns in tests only.
   virtual void records_lost(const store::IoError& /*cause*/) {}
 
   /// A sentence for the operator's log; guest bytes in it are escaped already.

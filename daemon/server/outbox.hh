@@ -1,5 +1,5 @@
-// What a connection is still to be sent: replies and watch events, in order, each released when the
-// record it depends on is safe (docs/architecture.md, "Journal").
+// A connection's unsent output: replies and watch events, in order. Each is released when the
+// record that it depends on is safe (docs/architecture.md, "Journal").
 #pragma once
 
 #include <cassert>
@@ -122,7 +122,7 @@ class Outbox {
   void count_dropped() noexcept { ++counts_.dropped; }
   [[nodiscard]] std::size_t unsent_event_bytes() const noexcept { return event_bytes_; }
   [[nodiscard]] std::size_t unsent_events() const noexcept { return events_; }
-  /// Of unsent events that somebody else than this client caused.
+  /// Bytes of the unsent events that this client did not cause itself.
   [[nodiscard]] std::size_t bytes_by_others() const noexcept { return bytes_by_others_; }
   /// All bytes before this position were sent.
   [[nodiscard]] std::uint64_t position() const noexcept { return sent_; }

@@ -49,7 +49,7 @@ class RecordLog {
   /// though a thread makes records safe at any moment: the value must not change between two
   /// looks at a connection that waits.
   [[nodiscard]] Seq released() const noexcept;
-  /// The record that a reply from the head waits for: the newest one, or 0 if all are safe.
+  /// The record for which a reply that shows the head must wait: the newest, or 0 if all are safe.
   [[nodiscard]] Seq awaited() const noexcept;
   /// The newest version that is safe: what checkpoints, history and bases of transactions may see.
   [[nodiscard]] Version safe_version() const;

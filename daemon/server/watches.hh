@@ -53,8 +53,8 @@ class Watches {
   std::size_t fire(std::span<const transactions::Fired> fired, const store::Tree& before,
                    const store::Tree& after, const Emit& emit, std::size_t most = ~std::size_t{0});
 
-  /// Reports "@name", or with `domid` "@name/<domid>" (D18), to those who may read the special node
-  /// or "/" (D19).
+  /// Reports "@name", or with `domid` "@name/<domid>" (D18), to the watchers that may read the
+  /// special node or "/" (D19).
   void fire_special(std::string_view name, std::optional<DomId> domid, const store::Tree& tree,
                     const Emit& emit);
 
@@ -68,12 +68,12 @@ class Watches {
                                                      std::string_view path);
 
  private:
-  /// What the paths of one commit share, so that none is walked to from the root.
+  /// Lookups that the paths of one commit share, so that not each of them starts at the root.
   struct Commit;
   void fire_node(const transactions::Fired& fired, Commit& commit, const Emit& emit);
   void fire_below(const transactions::Fired& fired, Commit& commit, const Emit& emit);
 
-  /// D8: who may hear of a change, those who may read by any of these lists. nullptr: none.
+  /// D8: a watcher hears of a change if any of these lists lets it read. nullptr: no such list.
   struct Audience {
     const store::PermSet* now = nullptr;
     const store::PermSet* before = nullptr;
@@ -99,7 +99,7 @@ class Watches {
   std::vector<Match> matches_;
   std::size_t told_ = 0;          ///< events since fire() began, and what finding them took
   bool special_ = false;          ///< fire_special() is at work
-  ConnectionId asked_ = 0;        ///< whom collect() asked last; 0: nobody
+  ConnectionId asked_ = 0;        ///< the connection that collect() checked last; 0: none
   Connection* hearer_ = nullptr;  ///< the same, if it may hear
 };
 

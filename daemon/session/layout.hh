@@ -1,5 +1,4 @@
-// What lies where in the session area's memory. Private to this folder; the format is described
-// here.
+// The format of the session area's memory. Private to this folder.
 //
 //   [Header][state words][slot blocks: 16 KiB each, the Control first, input after it]
 //   [slot data: output region, log region; sparse]
@@ -33,7 +32,7 @@ inline constexpr std::uint64_t kColours = 64;
 inline constexpr std::uint64_t kStatesOffset = kPage;
 inline constexpr std::uint64_t kBlockSize = 4 * kPage;
 inline constexpr std::uint64_t kControlSize = 1024;
-/// Beside the control words, so that who asks little keeps one page.
+/// The input shares a block with the control words, so that a quiet client needs only one page.
 inline constexpr std::uint64_t kInputSize = kBlockSize - kControlSize;
 /// A region of output or log is this many times as large as what it may hold, so that there is
 /// always room for a second copy before or behind the first.
@@ -121,7 +120,7 @@ struct Control {
   std::uint64_t in_counter;
   /// out_sent when the last send began: while they are equal, `send.msg_len` is to be added.
   std::uint64_t send_at;
-  /// What that send moves at most, of a ring.
+  /// For a ring: the most bytes that this send moves.
   std::uint64_t send_length;
   /// A ring's req_cons is in_end less the first, its rsp_prod out_sent less the second.
   std::uint64_t ring_in_origin;
@@ -131,7 +130,7 @@ struct Control {
   /// The record after which the ring's streams began anew last (a Seq).
   std::uint64_t ring_begun;
 
-  // Who it is.
+  // The identity of the client.
   std::uint64_t connection;
   std::uint64_t descriptor;
   std::uint64_t next_tx;
@@ -161,9 +160,9 @@ static_assert(std::is_trivially_copyable_v<Control> && sizeof(Control) <= kContr
   return sum;
 }
 
-/// Changes one word after all stores before it and before all stores after it, in the compiler's
-/// order. That is enough: what a killed process leaves behind is what it had done up to some
-/// instruction, whatever its CPU did in between, and nobody reads the area while it lives.
+/// Stores one word, and keeps the compiler from moving other stores across it. No CPU fence is
+/// needed: a killed process leaves exactly what it had done up to some instruction, and no other
+/// process reads the area while this one lives.
 template <typename Word>
 inline void store_word(Word& word, std::type_identity_t<Word> value) noexcept {
   std::atomic_signal_fence(std::memory_order_seq_cst);

@@ -25,7 +25,7 @@ namespace vxs::daemon {
 
 enum class SessionKind : std::uint32_t { kSocket = 1, kRing = 2 };
 
-/// Who was at the other end when the slot was opened.
+/// The client at the other end when the slot was opened.
 struct SessionPeer {
   DomId domid = 0;
   std::int32_t pid = 0;
@@ -80,7 +80,7 @@ class SessionSlot {
   /// connection; others: `fd` is not a unix socket.
   [[nodiscard]] tl::expected<void, int> attach(int fd);
   /// Whether any process has received from this socket with the help of a slot. If that slot is
-  /// lost, nobody knows where in a request the socket's next byte is.
+  /// lost, the position of the socket's next byte within a request is unknown.
   [[nodiscard]] static bool has_received(int fd) noexcept;
   /// Receives at most 8 KiB, without waiting. Returns how many bytes came; 0: the peer sends no
   /// more. Views of the input become invalid, because it may be moved. The first call includes

@@ -65,8 +65,8 @@ class SessionStream {
   /// published_end(), published_end == published_end(); else from <= published_end <= the new end.
   [[nodiscard]] bool rewrite(std::uint64_t from, std::string_view content,
                              std::uint64_t published_end);
-  /// If everything was sent (of a log: dropped), forgets it and gives the pages of a burst back;
-  /// view() is empty then. append() does it too; this is for who has nothing to append.
+  /// If everything was sent (of a log: dropped), forgets it and frees the pages of a burst; view()
+  /// is empty then. append() does the same, so only a caller with nothing to append needs this.
   void forget_dead() noexcept;
   /// Whether it keeps more pages than an idle one should.
   [[nodiscard]] bool holds_burst() const noexcept { return touched_ > kKeep; }
@@ -77,7 +77,7 @@ class SessionStream {
  private:
   friend class SessionSlot;
 
-  /// What a stream keeps when it is empty; more was a burst.
+  /// The bytes of memory that an empty stream keeps. More than that counts as a burst.
   static constexpr std::uint64_t kKeep = 64 * 1024;
 
   [[nodiscard]] std::uint64_t region() const noexcept {

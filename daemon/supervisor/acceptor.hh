@@ -27,7 +27,7 @@ class Acceptor {
   void accept(int listener, Channel& daemon);
   /// The daemon has room for so many descriptors; 0: for any number.
   void set_room(std::size_t room) noexcept;
-  /// While `held`, nobody is accepted.
+  /// While `held`, no client is accepted.
   void hold(bool held) noexcept { held_ = held; }
   [[nodiscard]] bool is_held() const noexcept { return held_; }
 

@@ -18,7 +18,7 @@ class Binary {
  public:
   /// `file` is looked up in PATH if it has no slash. Errors: not found.
   [[nodiscard]] static process::StartResult<Binary> open(const std::string& file);
-  /// Of a descriptor that somebody else opened.
+  /// Takes a program file that is open already.
   explicit Binary(process::Descriptor fd);
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
@@ -48,7 +48,7 @@ class Child {
   [[nodiscard]] static process::StartResult<Child> start(const Binary& binary,
                                                          const std::vector<std::string>& arguments,
                                                          int channel);
-  /// A running process that somebody else started. Errors: there is none.
+  /// Takes over a running process that this one did not start. Errors: there is no such process.
   [[nodiscard]] static process::StartResult<Child> adopt(pid_t pid);
 
   [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(end_); }
@@ -68,12 +68,12 @@ class Child {
 };
 
 /// Gives a running child the limits (all of setrlimit) and the oom_score_adj that were changed for
-/// this process after the child was forked: what launch-xenstore (conformance I5) and
-/// operators change by the pid they know is ours.
+/// this process after the fork. launch-xenstore (conformance I5) and operators mean the daemon, but
+/// know only the supervisor's pid.
 class InheritedLimits {
  public:
   InheritedLimits();
-  /// Passes on what changed since the last call. What is not permitted is left.
+  /// Passes on the values that changed since the last call. Skips those that it may not set.
   void pass_on(pid_t child);
 
  private:

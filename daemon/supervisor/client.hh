@@ -21,7 +21,7 @@
 
 namespace vxs::supervisor {
 
-/// What a start is in a live update (supervisor/message.hh).
+/// The role of this start in a live update (supervisor/message.hh).
 enum class UpdateRole : std::uint8_t {
   kNone,
   kTrial,     ///< the new program: it says taken_over() before it changes anything
@@ -52,18 +52,18 @@ class Client {
   struct Callbacks {
     /// A client connected, and is kept under this name already. Non-blocking, close-on-exec.
     std::function<void(std::string name, process::Descriptor fd)> accepted;
-    /// The supervisor died. The daemon goes on. `successor`: another one was started and gets all
-    /// that is kept; else nobody accepts or restarts from here on, unless a service manager, which
-    /// will end this daemon too, starts both again.
+    /// The supervisor died, and the daemon goes on. `successor`: another supervisor was started and
+    /// gets all that is kept. Without one, no client is accepted and the daemon is not restarted,
+    /// unless a service manager ends this daemon and starts both again.
     std::function<void(bool successor)> died;
     /// Another supervisor took over; supervisor_pid() is new (pid file).
     std::function<void()> replaced;
   };
 
-  /// Takes VXENSTORED_SUPERVISOR_FD out of the environment and waits, at most ten seconds, for what
-  /// the supervisor hands over, which is in `inheritance` then. Null if there is no such variable:
-  /// nobody keeps anything. Call it before any thread is started. Errors: the descriptor is no
-  /// supervisor's; it died.
+  /// Takes VXENSTORED_SUPERVISOR_FD out of the environment and waits, at most ten seconds, until
+  /// the supervisor has filled `inheritance`. Null if there is no such variable, and so no
+  /// supervisor. Call it before any thread is started. Errors: the descriptor is no supervisor's;
+  /// the supervisor died.
   [[nodiscard]] static process::StartResult<std::unique_ptr<Client>> adopt(
       Inheritance& inheritance);
   ~Client();
@@ -81,7 +81,7 @@ class Client {
   bool keep(const std::string& name, int fd);
   /// Ends the keeping. For a connection: shutdown(SHUT_RDWR), the record of its end, this, close.
   void release(const std::string& name);
-  /// What keep() was given under this name; -1: nothing.
+  /// The descriptor that keep() was given under this name; -1: none.
   [[nodiscard]] int kept(const std::string& name) const noexcept;
 
   /// Requests are answered from now on: what systemd, and the parent of the daemon form, wait for.
@@ -108,10 +108,10 @@ class Client {
   [[nodiscard]] static std::vector<std::string> own_words();
 
   // --- hot swap (supervisor/hand_over.hh) --------------------------------------
-  /// Nobody is accepted from now on. What was accepted before is told by accepted() first; then
-  /// returns the numbers that all kept descriptors have at the supervisor. Waits for it, at most
-  /// two seconds; not from within a callback. Errors: no supervisor, one that does not answer, or
-  /// died (then another one may follow, which knows nothing of it).
+  /// Makes the supervisor stop accepting. accepted() first reports the clients accepted so far.
+  /// Returns the numbers that all kept descriptors have at the supervisor. Waits at most two
+  /// seconds; do not call it from a callback. Errors: there is no supervisor, it does not answer,
+  /// or it died (a successor knows nothing of this call).
   [[nodiscard]] process::StartResult<std::map<std::string, int>> hold();
   /// Takes that back.
   void go_on();
@@ -120,9 +120,9 @@ class Client {
   /// hold(), also if it is not the supervisor any more that hold() asked; the order cannot be
   /// written down.
   [[nodiscard]] process::StartResult<void> hand_over(const HandOver& order);
-  /// Before this process ends to be started again: looks whether the supervisor lives, and if
-  /// another one has to follow, waits at most five seconds until that one has all. False: nobody
-  /// will start another daemon, unless a service manager does.
+  /// Call it before this process ends to be started again. If the supervisor died, waits at most
+  /// five seconds until its successor has all descriptors. False: no supervisor will start another
+  /// daemon, though a service manager may.
   [[nodiscard]] bool await_supervisor();
 
   /// A service manager has all that is kept, and starts supervisor and daemon again when the former

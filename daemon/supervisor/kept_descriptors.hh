@@ -21,7 +21,7 @@ class KeptDescriptors {
   /// `manager` outlives this object.
   explicit KeptDescriptors(ServiceManager& manager) noexcept : manager_(manager) {}
 
-  /// What the service manager had of an earlier supervisor.
+  /// Takes the descriptors that the service manager kept for an earlier supervisor.
   void take_passed(std::vector<Kept> passed);
   /// Replaces the one of this name.
   void keep(const std::string& name, process::Descriptor fd);
@@ -43,7 +43,7 @@ class KeptDescriptors {
 
   /// -1: there is none.
   [[nodiscard]] int find(const std::string& name) const;
-  /// Those that clients connect to.
+  /// The sockets that clients connect to.
   [[nodiscard]] std::vector<int> listeners() const;
   [[nodiscard]] const std::map<std::string, process::Descriptor>& all() const noexcept {
     return kept_;

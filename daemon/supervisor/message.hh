@@ -71,8 +71,8 @@ namespace vxs::supervisor {
 
 inline constexpr std::uint16_t kProtocolVersion = 1;
 inline constexpr const char* kChannelVariable = "VXENSTORED_SUPERVISOR_FD";
-/// A daemon's exit status when its journal lost records that nobody was told of: it is started
-/// again as if it had been killed, also if none was ever ready.
+/// A daemon's exit status when its journal lost records that no client was told of. The supervisor
+/// starts it again as after a kill, even if no daemon was ever ready.
 inline constexpr int kJournalFailed = 74;
 inline constexpr const char* kAdoptVariable = "VXENSTORED_SUPERVISOR_ADOPT";
 
@@ -84,8 +84,8 @@ inline constexpr std::string_view kListenPrefix = "listen";
 /// connection since the boot has had.
 inline constexpr std::string_view kClientPrefix = "client-";
 
-/// What the daemon was configured with, for one that follows it after a death. The supervisor
-/// forgets it at a SIGHUP that comes while each start ends with an error: somebody mended it.
+/// The daemon's configuration, for its successor after a death. The supervisor forgets it at a
+/// SIGHUP that comes while each start fails, because the operator has probably mended the file.
 inline constexpr std::string_view kConfigurationName = "configuration";
 
 enum class MessageType : std::uint16_t {

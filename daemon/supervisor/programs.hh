@@ -26,7 +26,7 @@ class Programs {
 
   explicit Programs(Program first) : current_(std::move(first)) {}
 
-  /// What the next start runs, and the flags of its START.
+  /// The program that the next start runs, and the flags of its START.
   [[nodiscard]] const Program& current() const noexcept { return current_; }
   [[nodiscard]] std::uint16_t start_flags() const noexcept { return start_flags_; }
 

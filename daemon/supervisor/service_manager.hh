@@ -33,14 +33,14 @@ class ServiceManager {
   [[nodiscard]] std::vector<std::string> variables() const;
 
   [[nodiscard]] bool active() const noexcept { return !address_.empty(); }
-  /// It keeps descriptors, and starts this process again when it dies.
+  /// The service manager keeps descriptors, and starts this process again when it dies.
   [[nodiscard]] bool restarts_us() const noexcept { return active() && restarts_us_; }
   /// WatchdogSec=; zero: off.
   [[nodiscard]] std::chrono::microseconds watchdog() const noexcept { return watchdog_; }
 
   /// "READY=1", "STOPPING=1". One that waits already is not queued again.
   void say(const std::string& state);
-  /// The same at once, for a process that is no supervisor. False: nobody takes it.
+  /// Like say(), but at once, for a process that is no supervisor. False: it was not delivered.
   bool tell(const std::string& state);
   /// Says "WATCHDOG=1" if half of watchdog() is over since the last time.
   void say_alive(std::chrono::steady_clock::time_point now);

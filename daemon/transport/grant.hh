@@ -30,7 +30,7 @@ struct GrantMessage {
 /// One thread.
 class Grant {
  public:
-  /// Errors: nobody listens at `run_dir`/grant, and what to do.
+  /// Errors: no replicator listens at `run_dir`/grant; the text says what to do.
   [[nodiscard]] static process::StartResult<std::unique_ptr<Grant>> connect(
       const std::string& run_dir);
 
@@ -44,7 +44,7 @@ class Grant {
   /// Cold, so that it is not inlined where most daemons have no grant, and each reply would pay.
   [[nodiscard, gnu::cold]] std::int64_t left_us() const noexcept;
 
-  /// Tells the replicator that somebody waits for the records up to `last_seq`, once for each.
+  /// Tells the replicator that the daemon waits for the records up to `last_seq`, once for each.
   void ask_for(Seq last_seq) noexcept;
 
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }

@@ -17,7 +17,7 @@ using protocol::RingDirection;
 using protocol::RingReader;
 using protocol::RingWriter;
 
-/// Looks at the replies in one turn: a guest that reads as fast as we write must not hold us.
+/// Attempts to send in one turn. Limited, so that a guest that reads fast cannot hold the loop.
 constexpr int kSendLooks = 4;
 
 /// The length of the frame at the front. The outbox holds whole frames, but for those that a dying

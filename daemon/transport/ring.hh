@@ -18,7 +18,7 @@
 
 namespace vxs::daemon {
 
-/// What one look at the requests found.
+/// The result of one look at the ring's requests.
 enum class RingInput : std::uint8_t {
   kMessage,   ///< one whole request, taken
   kNeedMore,  ///< no whole request yet
@@ -26,7 +26,7 @@ enum class RingInput : std::uint8_t {
   kTooLong,   ///< A7, A17: error 3
 };
 
-/// What one attempt to send came to.
+/// The result of one attempt to send.
 enum class RingOutput : std::uint8_t {
   kDone,      ///< nothing is left that may leave
   kFull,      ///< the guest has to read first
@@ -34,7 +34,7 @@ enum class RingOutput : std::uint8_t {
   kBadIndex,  ///< A17: error 2
 };
 
-/// One thread. What is taken of a request, and what is to be written, lies in its session.
+/// One thread. The ring's session holds the part of a request that was read, and the unsent output.
 class Ring {
  public:
   Ring(DomId domid, std::unique_ptr<RingPage> page);
@@ -62,7 +62,7 @@ class Ring {
   /// Part of a message was taken from the ring, or is in it, and only we know the rest.
   [[nodiscard]] bool mid_request() const noexcept { return session->has_input(); }
   [[nodiscard]] bool mid_reply() const noexcept { return frame_left_ > 0; }
-  /// What is left of a reply half written.
+  /// The unwritten bytes of a reply that is partly in the ring.
   [[nodiscard]] std::size_t frame_left() const noexcept { return frame_left_; }
 
   /// Moves what may leave into the ring, at most a few ring sizes. Frames that fit the ring are
@@ -73,9 +73,9 @@ class Ring {
   /// forgotten already.
   void reset_streams();
 
-  /// Of a slot that an earlier process left, before anything else: our indices in the page become
-  /// what the slot says, with what that process had moved and not noted. Indices that the guest
-  /// changed meanwhile count, as they always do. False: nobody knows what it was sent.
+  /// Call it first for a slot that an earlier process left. Sets our indices in the page from the
+  /// slot, including the bytes which that process had moved and not noted. Indices that the guest
+  /// changed meanwhile count, as always. False: it is unknown what the guest was sent.
   [[nodiscard]] bool take_up();
   /// After take_up(), and with the connection's output in the slot.
   void note_half_sent() { frame_left_ = session->half_sent(); }
@@ -111,7 +111,7 @@ class Ring {
   bool short_of_room_ = false;
   /// Bytes of the frame at the outbox's front that are not in the ring yet; 0 between frames.
   std::size_t frame_left_ = 0;
-  /// What was unread when a look last found no whole request.
+  /// The number of unread bytes when a look last found no whole request.
   std::uint32_t seen_ = 0;
 };
 

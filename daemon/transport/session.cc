@@ -9,7 +9,7 @@
 namespace vxs::daemon {
 namespace {
 
-/// The last request is not carried out yet, or not answered: its reply is in no outbox.
+/// True while the last request has no reply in the outbox yet.
 bool waits(const Connection& connection) noexcept {
   return connection.waits_for() != Connection::Wait::kNothing;
 }
@@ -34,7 +34,7 @@ Server::KeptSession Session::kept() noexcept {
 
 void Session::attach(Connection& connection, std::int64_t now_us) {
   connection_ = &connection;
-  // Nobody goes on with the transactions of a client that ends with this process.
+  // Log transactions only if another process can resume them: with a supervisor, or on a ring.
   if (outlives_process_ || connection.peer().ring) connection.log = &log_;
   connection.outbox.attach(slot_.output(), slot_.sent(), now_us);
 }
@@ -46,7 +46,7 @@ void Session::detach() {
   connection.log = nullptr;
 }
 
-// A reply that waits for nothing itself may stand behind an event that does.
+// A reply that is safe itself may still be queued behind an event that is not.
 bool Session::is_answered() const noexcept {
   if (settled_) return true;
   const Outbox& outbox = connection_->outbox;
@@ -76,8 +76,9 @@ bool Session::prepare(Server& server, const protocol::DecodeResult& frame) {
 
 void Session::handle(Server& server, const protocol::DecodeResult& frame) {
   Connection& connection = *connection_;
-  // The last reply may leave since the journal progressed, in this pass: with what this request
-  // publishes it would, while it still counted as not given.
+  // The journal may have released the previous reply in this pass. Publish that request as answered
+  // first. Otherwise its reply could leave while the slot counts it as unhandled, and after a kill
+  // it would be answered twice.
   if (!settled_) publish(server);
   const std::uint64_t ordinal = connection.ordinal + 1;
   settled_ = false;
@@ -113,7 +114,7 @@ void Session::answer_carried_out(Server& server,
 void Session::publish(Server& server) {
   const Connection& connection = *connection_;
   const std::uint64_t may_leave = connection.outbox.may_leave();
-  // The usual case, when it is sent: handle() did all.
+  // The usual case on the way to send(): handle() has published everything.
   if (settled_ && slot_.output().published_end() == may_leave) return;
   if (held_ && !waits(connection)) {
     held_ = false;

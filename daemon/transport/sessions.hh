@@ -51,17 +51,17 @@ class Sessions {
   [[nodiscard]] static tl::expected<std::unique_ptr<SessionArea>, std::string> begin_area(
       bool is_private = false);
 
-  /// Once, when the state is there and before this start is recorded. An area that was begun gets
-  /// the rings that the daemon before saved at its end, at Seq `seq` (RecoveryReport::rings), and
-  /// is kept from now on: so whoever follows finds either all of them there or nothing, and then
-  /// the same to begin with. How many; nothing: `saved` cannot be read.
+  /// Call it once, after recovery and before this start is recorded. Fills a new area with the
+  /// rings that the previous daemon saved at Seq `seq` (RecoveryReport::rings). Only then does the
+  /// supervisor keep the area, so that the next process finds all rings, or no area and the same
+  /// saved rings. Returns how many rings; nothing if `saved` cannot be read.
   std::optional<std::size_t> keep_area(std::string_view saved, Seq seq);
-  /// The rings that wait here are of keep_area().
+  /// True if the waiting rings were restored by keep_area().
   [[nodiscard]] bool were_saved() const noexcept { return were_saved_; }
-  /// The other end of it, of all rings: for the last checkpoint.
+  /// The reverse of keep_area(): saves all rings for the last checkpoint.
   [[nodiscard]] SavedRings save(std::size_t most) const { return save_rings(*area_, most); }
 
-  /// Those of an area, without a supervisor.
+  /// The sessions of `area`, without a supervisor.
   [[nodiscard]] static std::unique_ptr<Sessions> over(std::unique_ptr<SessionArea> area);
 
   /// Ends what was kept: sessions are private from now on.
@@ -76,10 +76,11 @@ class Sessions {
     SessionSlot* slot;
     process::Descriptor fd;
   };
-  /// Once: those who go on. A slot whose descriptor is gone is closed here.
+  /// Returns the clients that go on; call it once. Closes each slot whose descriptor is gone.
   [[nodiscard]] std::vector<Survivor> take_survivors();
-  /// Once, afterwards: descriptors that no process received from, by number. Others whose slots are
-  /// lost end here: nobody knows where in a request or reply they are.
+  /// Call it once, after take_survivors(). Returns, by number, the descriptors that no process
+  /// received from. Closes the others whose slots are lost, because their position within a request
+  /// or reply is unknown.
   [[nodiscard]] std::map<std::uint64_t, process::Descriptor> take_newcomers();
 
   /// How many clients there can be. Some slots are left for guests.
@@ -109,7 +110,7 @@ class Sessions {
   /// Forgets those that wait, but for those that `stays` says.
   void forget_rings(const std::function<bool(const SessionSlot&)>& stays = {});
 
-  /// Of the transactions' logs.
+  /// The key of the hashes in the transactions' logs.
   [[nodiscard]] transactions::HashKey hash_key() const noexcept {
     return {.low = area_->tag(), .high = ~area_->tag()};
   }
@@ -122,7 +123,7 @@ class Sessions {
   /// two crashes in a row, or, where the last was a SIGKILL, in four.
   [[nodiscard]] std::uint64_t poison_in(const SessionSlot& slot) const noexcept;
 
-  /// All of them, whoever serves them.
+  /// All open slots, of sockets and of rings.
   [[nodiscard]] std::vector<SessionSlot*> open_slots() const { return area_->open_slots(); }
   [[nodiscard]] std::uint64_t restarts() const noexcept { return area_->restarts(); }
   [[nodiscard]] std::size_t open_count() const noexcept { return area_->open_count(); }
@@ -136,7 +137,7 @@ class Sessions {
   supervisor::Client* supervisor_;  ///< nullptr: the sessions are private
   std::unique_ptr<SessionArea> area_;
   std::map<std::uint64_t, process::Descriptor> inherited_;  ///< clients, by number
-  std::multimap<DomId, SessionSlot*> rings_;                ///< that nobody took yet
+  std::multimap<DomId, SessionSlot*> rings_;                ///< slots that no ring has taken yet
   bool were_saved_ = false;
   unsigned poison_deaths_;  ///< so many make a request poison, after a death like the last one
 };

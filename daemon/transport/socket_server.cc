@@ -16,11 +16,11 @@ namespace vxs::daemon {
 namespace {
 
 constexpr std::int64_t kAcceptPauseUs = 100'000;
-/// Requests that are served in one pass to those who send many at once, together. Beyond it each
-/// gets one: who asks one thing at a time waits for a short pass.
+/// Requests per pass for all clients together that send many at once. Beyond it each gets one, so
+/// that a pass stays short for a client that sends one request at a time.
 constexpr std::size_t kMaxBudget = 16;
 /// Connections of the backlog that are served in one pass. Each may cost a large reply and a system
-/// call; those who are not in it come first, since their requests are handled when they are read.
+/// call. Other connections come first, because their requests are handled when they are read.
 constexpr std::size_t kBacklogPerPass = 3;
 constexpr std::size_t kToldInVain = 32;
 
@@ -81,7 +81,7 @@ void SocketServer::drain() {
 
 // --- accepting ---------------------------------------------------------------
 
-/// One by one: accepting costs as much as ten requests of those who are connected.
+/// Accepts one client per call, because accepting costs as much as ten requests.
 void SocketServer::accept_clients() {
   const bool has_room = clients_.size() < sessions_.room() && sessions_.has_room();
   const int fd =
@@ -175,7 +175,8 @@ void SocketServer::resume(Sessions::Survivor survivor, const store::RecoveryRepo
   session.publish(server_);
   VXS_CRASH_POINT("start-client-published");
   added.reading = false;
-  added.blocked = true;  // who knows, and it may be owed something
+  // The socket may be full, and output may be left from the last process: send when it is writable.
+  added.blocked = true;
   watch_descriptor(added);
   queue(added);
 }
@@ -226,7 +227,8 @@ void SocketServer::on_readable(Client& client) {
   end_turn(client);
 }
 
-/// flush() does it for those who have got output, later in this pass.
+/// Updates the client's interests, or closes it. For a client with new output flush() does this
+/// later in the pass.
 void SocketServer::end_turn(Client& client) {
   if (client.connection->dirty) return;
   watch_descriptor(client);
@@ -266,7 +268,7 @@ void SocketServer::serve(Client& client, std::size_t budget) {
 
 void SocketServer::queue(Client& client) {
   if (client.queued || stopping_ || client.broken || !has_request(client)) return;
-  // flush() queues it when it was released, send() when there is room again.
+  // flush() queues the client when its reply is released, send() when there is room again.
   if (!client.connection->ready() || !client.session.is_answered()) return;
   if (!has_room(client)) return;
   add_to_backlog(client);
@@ -280,7 +282,7 @@ void SocketServer::add_to_backlog(Client& client) {
 void SocketServer::serve_backlog() {
   if (backlog_.empty()) return;
   const std::size_t share = budget();
-  // A short pass: who asks one thing at a time waits for a few of those who flood, not for all.
+  // Serve only a few, so that a client with one request at a time does not wait for all that flood.
   for (std::size_t left = std::min(backlog_.size(), kBacklogPerPass); left > 0; --left) {
     Client& client = *backlog_.front();
     backlog_.pop_front();
@@ -322,8 +324,8 @@ void SocketServer::send(Client& client) {
 }
 
 void SocketServer::watch_descriptor(Client& client) {
-  // One that is queued gets its turn soon: until then it is not worth a system call, unless there
-  // are so many that each pass would be told of all of them.
+  // A queued client is served soon, so disabling its read interest is not worth a system call. That
+  // changes with a long backlog, because epoll would report all of it in each pass.
   const bool want_read =
       client.queued ? client.reading && backlog_.size() <= kToldInVain : may_read(client);
   if (want_read != client.reading) {
@@ -381,10 +383,10 @@ void SocketServer::close(Client& client) {
   client.write.disable();
   const auto found = clients_.find(client.connection);
   VXS_CRASH_POINT("client-last-sent");
-  // Before its watches are forgotten: after a kill it would go on without them.
+  // Shut down before the watches are forgotten: after a kill the client would go on without them.
   (void)::shutdown(client.fd.get(), SHUT_RDWR);
   server_.session_closed(*client.connection);
-  // Its outbox and the log of its transactions lie in the slot: they go before it.
+  // Remove the connection before the slot, because its outbox and transaction log lie there.
   server_.remove_connection(*client.connection);
   sessions_.end(client.session.slot(), std::move(client.fd));
   closed_.push_back(std::move(found->second));

@@ -2,9 +2,8 @@
 // hold, close. Their bytes lie in the session area (daemon/transport/sessions.hh). Where a
 // supervisor keeps that, it accepts the clients too; else this class does.
 //
-// Limits: nothing is read from a socket with 256 KiB unsent; a connection is served a few requests
-// per pass, so that none starves the others; who comes when there is no room for one more client
-// waits.
+// Limits: nothing is read from a socket with 256 KiB unsent. A connection is served a few requests
+// per pass, so that none starves the others. A new client waits while there is no room for it.
 #pragma once
 
 #include <cstdint>
@@ -53,7 +52,7 @@ class SocketServer {
   /// serve_backlog() gets to all of them.
   void drain();
 
-  /// True if somebody waits for a turn: the loop must not sleep.
+  /// True if a connection waits in the backlog: the loop must not sleep.
   [[nodiscard]] bool has_backlog() const noexcept { return !backlog_.empty(); }
   /// Gives a few connections their turn: a few requests each.
   void serve_backlog();
@@ -77,16 +76,16 @@ class SocketServer {
     Interest write;
     bool reading = true;
     bool writing = false;
-    /// Its socket was full. Else what it is to be sent goes out with flush(), and asking the kernel
-    /// for room first, and not again afterwards, would be two system calls for each reply.
+    /// The socket was full, so the loop waits until it is writable. Otherwise flush() just sends,
+    /// because asking the kernel for room would cost two more system calls for each reply.
     bool blocked = false;
     bool ended = false;   ///< the peer sends no more
     bool broken = false;  ///< it sent nonsense, or cannot be read from any more
-    /// Takes no more replies: what it sent before it closed is still carried out (A12).
+    /// The client takes no more replies. Its remaining requests are still carried out (A12).
     bool deaf = false;
     bool queued = false;  ///< in backlog_
-    /// It had sent more than it was served when it was last read. So it is read in its turn only:
-    /// who asks one thing at a time does not wait for the bytes of all who flood.
+    /// The client had requests left over after the last read. Its socket is then read only from the
+    /// backlog, so that a client with one request at a time does not wait for those that flood.
     bool pipelines = false;
     bool looked_up = false;  ///< its command name was looked up
   };

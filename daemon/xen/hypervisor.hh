@@ -1,6 +1,6 @@
-// What the daemon asks of Xen: event channels, ring pages, and who exists. Narrow on purpose:
-// xen_hypervisor.hh implements it over libxenevtchn, libxengnttab and libxencall, tests over values
-// in memory. See docs/architecture.md, "Domains and rings".
+// The daemon's interface to Xen: event channels, ring pages, and the list of domains. It is narrow,
+// because it has two implementations: xen_hypervisor.hh over libxenevtchn, libxengnttab and
+// libxencall, and one in memory for tests. See docs/architecture.md, "Domains and rings".
 //
 // One thread, the loop's. Errors are errno values; none of the calls throws.
 #pragma once

@@ -33,9 +33,9 @@ class XenHypervisor final : public Hypervisor {
     Port port = 0;  ///< instead of what own_port holds, unless 0 (-e)
   };
 
-  /// `events`: the event_fd() of a daemon that died, kept open by somebody meanwhile, and with it
-  /// all that was bound; none: the device is opened. Errors: a sentence for the operator; where Xen
-  /// is absent, or we may not talk to it.
+  /// `events`: the event_fd() of a daemon that died, which was kept open with all its bound ports.
+  /// Without it the device is opened. Errors: a sentence for the operator, if Xen is absent or this
+  /// process may not use it.
   [[nodiscard]] static tl::expected<std::unique_ptr<XenHypervisor>, std::string> open(
       Paths paths, process::Descriptor events = {});
 

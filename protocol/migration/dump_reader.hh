@@ -2,8 +2,8 @@
 // stream (docs/state-stream.md, "Live update from oxenstored").
 //
 // Takes hostile bytes, like StreamReader. All that a guest chose is hexadecimal in the text, so no
-// guest can begin a line. What oxenstored lets guests set and nobody here does is passed over with
-// a note: a guest cannot make the text one that is refused.
+// guest can begin a line. Settings that oxenstored allows guests and vxenstored lacks are skipped
+// with a note, so that a guest cannot get the text refused.
 #pragma once
 
 #include <cstddef>

@@ -39,7 +39,7 @@ struct Finding {
   std::string text;          ///< a sentence without a full stop; any bytes
   std::int64_t time_us = 0;  ///< when it had failed; of a silence: when patience ended, or the life
   std::int64_t since_us = 0;  ///< of a silence: when the waiting began
-  /// Nobody has given up yet, and will not until then. Nothing: it is over.
+  /// The time at which the waiting side will give up. Nothing: the waiting is over.
   std::optional<std::int64_t> patience_us{};
 };
 

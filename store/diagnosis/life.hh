@@ -11,7 +11,7 @@
 
 namespace vxs::diagnosis {
 
-/// Who did something.
+/// The author of a change.
 struct Actor {
   DomId domid = 0;
   std::string name;  ///< "xl[7963]", "vif-bridge[812]", "dom0 kernel", "dom5"; any bytes
@@ -33,7 +33,7 @@ struct NodeChange {
   std::vector<protocol::PermEntry> permissions;  ///< after the change; empty: not known
 };
 
-/// How a domain's life ends where nobody asks it to.
+/// How a domain shut down, if it did.
 enum class Shutdown : std::uint8_t { kNone, kOrderly, kCrash };
 
 struct Life {

@@ -1,4 +1,4 @@
-// How long those who take part in a VM's start wait for each other, in µs. Xen's toolstack libxl:
+// How long toolstack and drivers wait for each other at a VM's start, in µs. Xen's toolstack libxl:
 // tools/libs/light/libxl_internal.h; guests: Linux' drivers/xen/xenbus/xenbus_probe_frontend.c.
 #pragma once
 

@@ -38,7 +38,7 @@ struct MessageParts {
   std::span<const ShownChange> changes;
   const ConflictRecord* conflict = nullptr;
   std::string_view boot_id;
-  /// What a VM is called, as messages show it; "" if nobody knows. nullptr: nobody does.
+  /// Gives a VM's name as messages show it, or "" if it is unknown. nullptr: no names are known.
   const std::function<std::string(DomId)>* name_of = nullptr;
   std::int64_t time_us = 0;   ///< when it happened
   std::int64_t since_us = 0;  ///< of a summary's line: its first time
@@ -141,7 +141,7 @@ inline constexpr std::size_t kShownValueBytes = 48;
 /// `Started-By:` tell of a process; "" if there is none. `command` is last and may have spaces.
 [[nodiscard]] std::string_view process_field(std::string_view process,
                                              std::string_view key) noexcept;
-/// Who called a tool that writes one value is who wrote it: `started_by` if `command` is such a
+/// A tool that writes one value acts for its caller. Returns `started_by` if `command` is such a
 /// tool and its caller is known, else "".
 [[nodiscard]] std::string_view caller_of(std::string_view command,
                                          std::string_view started_by) noexcept;

@@ -19,17 +19,17 @@ class FoldRate {
   static constexpr unsigned kMostFolded = 64;
   static constexpr std::uint64_t kBytesOfCommit = 4096;
 
-  /// Commits per second and domain; 0: nothing is ever folded. `without_rate`: those who have none,
-  /// as they have no quotas (G1): what toolstacks do stays single as long as history keeps up.
+  /// `per_second`: commits for each domain; 0: nothing is ever folded. `without_rate`: domains
+  /// without quotas (G1), whose commits stay single as long as history keeps up.
   explicit FoldRate(std::uint32_t per_second, std::vector<DomId> without_rate = {0})
       : rate_(per_second), without_rate_(std::move(without_rate)) {}
 
   /// The number of records that the commit with this record may hold: 1, 4, 16 or 64. Counts the
   /// share of a commit that the record costs. A domain may make a second's worth of commits at
-  /// once; beyond that they are folded, more and more, until it is at its rate. Lag folds
-  /// the records of guests that have at least an equal share in the work of the last seconds, and
-  /// those of `without_rate` that are beyond the rate: nobody's commits are folded because another
-  /// domain makes history lag.
+  /// once; beyond that they are folded, more and more, until it is at its rate. Lag folds the
+  /// records of guests that have at least an equal share in the work of the last seconds, and of
+  /// domains in `without_rate` that are beyond the rate. So a domain's commits are never folded
+  /// because another domain makes history lag.
   [[nodiscard]] unsigned next(DomId domid, std::int64_t time_us, std::int64_t lag_us);
   /// A record that becomes no commit: work all the same.
   void left_out(DomId domid, std::int64_t time_us);

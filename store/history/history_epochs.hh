@@ -34,7 +34,7 @@ inline constexpr std::uint64_t kHoursPart = 16;
 
 inline constexpr std::string_view kPins = "refs/pinned/";
 inline constexpr std::string_view kPin = "pinned ";
-/// How the names of pins begin that nobody asked for.
+/// The prefix of the pins that are made automatically when a VM crashes.
 inline constexpr std::string_view kCrashPin = "crash-";
 
 [[nodiscard]] inline std::string pin_ref(std::string_view name) {

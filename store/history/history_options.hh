@@ -1,4 +1,4 @@
-// What a history is told and tells (history_writer.hh).
+// The options and the reports of a HistoryWriter (history_writer.hh).
 #pragma once
 
 #include <atomic>
@@ -43,8 +43,8 @@ struct HistoryOptions {
   std::size_t cache_bytes = 64U << 20U;
   /// A pack larger than this is made in a file below vxenstored/tmp, not in memory.
   std::size_t pack_bytes = 16U << 20U;
-  /// From the moment at which this is true somebody waits for the writer's end. It still publishes,
-  /// and leaves to the next one what keeps the repository small. nullptr: it never is.
+  /// Becomes true when the daemon waits for the writer to end. The writer then still publishes, but
+  /// leaves the work that keeps the repository small to the next one. nullptr: never true.
   const std::atomic<bool>* stopping = nullptr;
   /// Paths (protocol/path_glob.hh) whose values are written as `<redacted>`.
   std::vector<std::string> redact{};

@@ -55,7 +55,7 @@ class HistoryWriter {
   /// where publish() was called and on where the writer was opened. A published commit stays. An
   /// error while a fold is open cannot be repeated: every later call fails, a new writer helps.
   [[nodiscard]] HistoryResult<void> add(const Record& record);
-  /// HistoryOptions::redact is this for the records that come next. What was written stays.
+  /// Replaces HistoryOptions::redact for the following records. Existing commits do not change.
   void redact(std::vector<std::string> globs);
   /// Keeps the values of these paths out of what comes next, and removes those that are there: the
   /// next calls of publish() and maintain() write the history anew, piece by piece, also after a

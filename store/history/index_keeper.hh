@@ -1,5 +1,5 @@
 // Keeps the index (index_part.hh) of all single commits and minutes that main and the epochs lead
-// to: writes what is new, and what is missing; removes what nobody needs.
+// to. Writes new and missing parts, and removes those that are no longer needed.
 #pragma once
 
 #include <string>

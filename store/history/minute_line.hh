@@ -29,8 +29,8 @@ class MinuteLine {
   MinuteLine(RepositoryFiles& files, ObjectStore& objects, PackKeeper& keeper, Kind kind,
              std::unique_ptr<MinuteLine> below = nullptr);
 
-  /// Finds out where it ended. What the branch above, of which `above` is the newest commit, has
-  /// beyond that waits. Errors: kIo, kDamaged.
+  /// Finds the end of this branch, and queues the later commits of the branch above. `above` is the
+  /// newest of those. Errors: kIo, kDamaged.
   [[nodiscard]] HistoryResult<void> open(const ObjectId& above);
   /// A commit of the branch above that comes after all before: it waits.
   void follow(const ObjectId& commit) { waiting_.push_back(commit); }

@@ -64,9 +64,9 @@ class PackKeeper {
   /// All packs together are to stay below `size`: joining them takes a sixteenth of it at most.
   void hold(std::uint64_t size) noexcept { size_ = size; }
   [[nodiscard]] bool is_above_size() const { return size_ != 0 && bytes_in_use() > size_; }
-  /// To be called after each pack, where nobody calls step(): joins a piece when there are nearly
-  /// kMostPacks to be joined. True: there are so many, and it is to be called again before more
-  /// come. Errors as step().
+  /// Call it after each pack while step() is not being called. Joins some packs when nearly
+  /// kMostPacks wait to be joined. True: there are still so many, so call it again before the next
+  /// pack. Errors as step().
   [[nodiscard]] HistoryResult<bool> make_room(Clock::time_point now = Clock::now());
   /// One bounded step (a piece of a merge, or the removal of what is due); false when there was
   /// nothing to do. Errors: kIo; kDamaged once for each damaged pack, which is left alone from then

@@ -9,9 +9,9 @@
 
 namespace vxs::store {
 
-/// So many that somebody asked for, and so many crashes.
+/// The limit for pins made by `vxs pin`, and separately for pins of crashes.
 inline constexpr std::ptrdiff_t kMostPins = 50;
-/// So many crashes of VMs of one name, so that one that crashes in a loop pushes out no others.
+/// The limit for crashes of VMs of one name, so that a crash loop pushes out no other pins.
 inline constexpr std::size_t kMostCrashesOfVm = 3;
 
 /// True for at most 100 letters, digits, `-`, `_` and single `.` that begin with a letter: such a

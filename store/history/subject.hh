@@ -18,8 +18,8 @@ inline constexpr std::string_view kEllipsis = "…";
 /// "dom5"
 [[nodiscard]] std::string domain_name(DomId domid);
 
-/// Who did it, escaped: the client's command, or the script that called xenstore-write; the name of
-/// a guest; "dom0" where that is all that is known; "daemon".
+/// The author of a change, escaped: the client's command, or the script that called xenstore-write;
+/// the name of a guest; "dom0" where that is all that is known; "daemon".
 [[nodiscard]] std::string actor_of(const MessageParts& parts);
 
 /// "xl adds vif 0 to web2 (dom3)", "web2's vif 0: back-end InitWait", "xl write /tool/x 1→2".

@@ -19,7 +19,7 @@ namespace vxs::store {
 
 class Summary {
  public:
-  /// Of records that are summed up the first waits so long, by the records' times.
+  /// How long the first record of a summary waits for its commit, by the records' times.
   static constexpr std::int64_t kWaitUs = 60'000'000;
 
   [[nodiscard]] bool empty() const noexcept { return nodes_.empty(); }
@@ -27,10 +27,10 @@ class Summary {
   [[nodiscard]] std::size_t size() const noexcept { return nodes_.size(); }
   /// True if something is known of the node at `path` itself.
   [[nodiscard]] bool has(std::string_view path) const { return nodes_.contains(path); }
-  /// To be called before changes of somebody else are applied. What they remove waits no longer.
-  /// For all else `touched` gets what is known of the nodes and of those above them, which a tree
-  /// has to have first; it must not outlive this object. True if something is forgotten: the tree
-  /// may not have what is removed.
+  /// Call it before changes from outside the summary are applied. The summary forgets the nodes
+  /// that they remove. For the other changes `touched` gets the summary's entries for the nodes and
+  /// their ancestors, which the tree needs first; `touched` must not outlive this object. True if
+  /// an entry was forgotten: the tree may then lack a node that the changes remove.
   [[nodiscard]] bool make_way(std::span<const Change> changes, Summary& touched);
 
   /// A record of a guest beyond its share, whether or not any of its changes is added.

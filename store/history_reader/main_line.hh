@@ -13,9 +13,9 @@ namespace vxs::store::reader {
                                                     const ObjectId& id);
 /// The last commit of an epoch; nothing if it went, or was not cloned, or `epoch` is 0.
 [[nodiscard]] std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch);
-/// Where main goes on from the branch `minutes`, and the epoch before is still there, that epoch's
-/// last commit, which has the same tree: so whoever follows first parents sees all single commits
-/// there are.
+/// Reads the head of commit `id`. Where main goes on from the branch `minutes` and the epoch before
+/// is still there, reads that epoch's last commit instead, which has the same tree. So following
+/// first parents visits all single commits that exist.
 [[nodiscard]] ReadResult<CommitHead> read_commit_head(const Repository& repository,
                                                       const ObjectId& id);
 

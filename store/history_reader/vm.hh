@@ -38,8 +38,8 @@ struct VmLife {
 /// The name of a VM in a tree, as commits show it; "" if it has none.
 [[nodiscard]] std::string vm_name_in(const TreeView& tree, DomId domid);
 
-/// "web1/7", "dom7" where nobody knows its name: what find_vm() understands. Keeps the last name of
-/// each life, for those who print many.
+/// Makes labels that find_vm() understands: "web1/7", or "dom7" if the name is unknown. Caches the
+/// last name of each life, because callers print many.
 class VmLabels {
  public:
   explicit VmLabels(const Repository& repository) : repository_(repository) {}
@@ -51,7 +51,7 @@ class VmLabels {
  private:
   /// Whatever ends a life changes the Seq with which its home was made.
   using Life = std::pair<DomId, Seq>;
-  /// "" if nobody knows it.
+  /// "" if the name is unknown.
   [[nodiscard]] const std::string& name(const HistoryCommit& commit, DomId domid);
   const Repository& repository_;
   std::map<Life, std::string> names_;

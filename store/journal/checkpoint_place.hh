@@ -17,11 +17,11 @@ struct CheckpointPlace {
   // NOLINTEND(google-explicit-constructor)
 
   std::string directory;  ///< the journal's: every checkpoint has its name here
-  /// On another file system, for checkpoints that `directory` has no room for. They have a symbolic
-  /// link in `directory`: whoever loses the segments, as by a reboot, loses these checkpoints too.
-  /// Empty: there is none.
+  /// A directory on another file system, for checkpoints that `directory` has no room for. They
+  /// count only through a symbolic link in `directory`, so that they are lost together with the
+  /// segments, as at a reboot. Empty: there is none.
   std::string disk{};
-  /// What segments may still take of the file system of `directory`. Any thread. May be empty.
+  /// The bytes that segments may still take beside `directory`. Any thread. May be empty.
   std::function<std::uint64_t()> for_segments{};
 };
 

@@ -28,7 +28,7 @@ void store_le(char* at, T value) noexcept {
   std::memcpy(at, &value, sizeof value);
 }
 
-/// What is written. Older ones are read: the numbers of record.proto's fields say what they mean.
+/// The version that is written. Older ones are read too, by the field numbers of record.proto.
 inline constexpr std::uint32_t kJournalVersion = 3;
 inline constexpr std::size_t kSegmentHeaderBytes = 4096;
 inline constexpr std::size_t kIdentityBytes = 256;
@@ -59,7 +59,7 @@ struct SegmentIdentity {
   Durability durability = Durability::kProcess;
   std::string boot_id;
 
-  /// What every checksum in the segment begins with.
+  /// The seed of every checksum in the segment.
   [[nodiscard]] std::uint32_t seed() const noexcept;
 };
 

@@ -140,7 +140,7 @@ class Journal {
   [[nodiscard]] virtual Seq last_seq() const noexcept = 0;
   /// All records up to this one are safe, as JournalOptions::durability demands, so that replies
   /// and events that depend on them may leave. Any thread. Never falls. With kQuorum it begins at
-  /// 0: nobody knows yet how much of what was recovered is elsewhere.
+  /// 0, because it is not yet known which of the recovered records other machines have.
   [[nodiscard]] virtual Seq safe_seq() const noexcept = 0;
   /// True if a record is safe as soon as append() returns (kMemory, and kProcess on a tmpfs). Then
   /// safe_seq() == last_seq() always, and no record can be lost.
@@ -175,7 +175,7 @@ class Journal {
   [[nodiscard]] virtual bool wants_preparation() const noexcept = 0;
   virtual void prepare() = 0;
 
-  /// False: somebody removed the file that records are written to.
+  /// False: the file that records are written to was removed.
   [[nodiscard]] virtual bool is_in_place() const { return true; }
   /// Continues in a new segment, after somebody removed the directory and it was made again.
   /// The directory must have a checkpoint at last_seq(). REQUIRES: that record is safe. Error:

@@ -9,8 +9,8 @@
 namespace vxs::store {
 namespace {
 
-/// The first segment of a start, whose pages somebody waits for (16 MiB: 10 ms); a thread makes the
-/// others.
+/// The size of a start's first segment. It is small because clients wait while its pages are made
+/// (16 MiB: 10 ms). A thread makes the later segments.
 constexpr std::uint64_t kFirstBytes = 1U << 20;
 
 void publish(char* base, std::uint64_t length) noexcept {

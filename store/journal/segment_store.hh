@@ -15,7 +15,7 @@
 
 namespace vxs::store {
 
-/// One segment. What is const after creation may be read by any thread.
+/// One segment. Any thread may read the members that do not change after creation.
 struct Segment {
   SegmentIdentity identity;
   std::uint32_t seed = 0;

@@ -26,7 +26,7 @@ enum class StateDecoding : std::uint8_t { kGood, kUnknownType, kMalformed };
 [[nodiscard]] StateDecoding decode_state(RecordType type, std::string_view payload,
                                          StateRecord& out) noexcept;
 
-/// What both sides hold a watch's path to: it begins as a path or as a special name, without NUL.
+/// Writer and reader both check a watch's path: it begins as a path or special name, without NUL.
 [[nodiscard]] inline bool is_watch_path(std::string_view path) noexcept {
   return !path.empty() && (path.front() == '/' || path.front() == '@') &&
          path.find('\0') == std::string_view::npos;

@@ -33,9 +33,9 @@ struct ImportOptions {
   std::uint32_t offered_features = 0;  ///< a domain with these had none set
   ConnectionId first_connection = 1;   ///< connections are numbered from here
   std::set<DomId> living{};            ///< domains that Xen has, if it was asked
-  /// Values that a quota has where nobody set it, perhaps several for one name. xenstored 4.22
-  /// writes every quota of all domains and of each: a global one with such a value is no setting,
-  /// and neither is an equal one of a domain, so that the configuration goes on to hold for them.
+  /// The default values of quotas, perhaps several for one name. xenstored 4.22 writes every quota,
+  /// globally and for each domain, whether it was set or not. A global quota with such a value does
+  /// not count as set, nor does an equal one of a domain, so that the configuration still applies.
   std::vector<protocol::migration::QuotaValue> unset_quotas{};
 };
 

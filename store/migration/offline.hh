@@ -1,5 +1,5 @@
-// What is left of an import when not everything in it goes on: nothing but the state (`vxs
-// import`), or the connections too (live update from the C daemon).
+// Reduces an import to the part that goes on: the state alone (`vxs import`), or the connections
+// too (live update from the C daemon).
 #pragma once
 
 #include "store/migration/import_state.hh"

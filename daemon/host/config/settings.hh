@@ -1,5 +1,5 @@
-// How file, environment and options become a Config: each says what it has to say over the ones
-// before it, and what nobody said has a default.
+// How file, environment and options become a Config. Each of them overrides the ones before it. A
+// setting that none of them names has a default.
 #pragma once
 
 #include <cstdint>

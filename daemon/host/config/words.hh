@@ -21,7 +21,7 @@ namespace vxs::config {
 /// smaller counts.
 [[nodiscard]] std::optional<store::KeepFree> keep_free_from_word(std::string_view words) noexcept;
 
-/// The word for a value, as the options have it. What is chosen without any has none: "default".
+/// The word that the options use for a value; "default" for a value that has no word.
 [[nodiscard]] std::string_view durability_word(store::Durability durability) noexcept;
 [[nodiscard]] std::string_view after_reboot_word(AfterReboot after_reboot) noexcept;
 [[nodiscard]] std::string_view xen_mode_word(XenMode xen) noexcept;

@@ -36,8 +36,8 @@ class Startup {
   Descriptor to_parent_;
 };
 
-/// Whether this daemon, or its supervisor, is of the daemon form, so that there is no terminal to
-/// talk to: the environment says so, also to who is started next.
+/// Whether this daemon, or its supervisor, is of the daemon form and so has no terminal. The answer
+/// is in the environment, so that processes that are started later inherit it.
 [[nodiscard]] bool supervisor_in_daemon_form() noexcept;
 /// The supervisor, before it starts the daemon.
 void name_daemon_form();

@@ -13,8 +13,8 @@ namespace vxs::process {
 /// Of the state and the journal directory.
 inline constexpr mode_t kPrivateDirectory = 0700;
 
-/// mkdir -p. What is created gets exactly `mode`, whatever the umask; what exists stays as it is.
-/// Errors: cannot create; the name is something else than a directory.
+/// mkdir -p. A new directory gets exactly `mode`, whatever the umask. An existing one stays as it
+/// is. Errors: cannot create; the name exists and is no directory.
 [[nodiscard]] StartResult<void> make_directory(const std::string& path, mode_t mode);
 
 /// Run directory and the socket's and the pid file's directories, 0755 (A3). State and journal

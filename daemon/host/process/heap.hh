@@ -1,14 +1,14 @@
-// What the C library's heaps keep of the memory that was freed, and what a start takes at once.
+// Tunes malloc: how much freed memory its heaps keep, and large pages during a start.
 #pragma once
 
 #include <cstddef>
 
 namespace vxs::process {
 
-/// To be called at the beginning of main(). By default each large block that is freed raises, up to
-/// 64 MiB, what a heap keeps at its end and what comes from it at all: for the rest of the process
-/// one peak decides what it has at rest. Here both stay what they are: blocks of a mebibyte are
-/// mapped one by one, and one stays free at the end of a heap.
+/// Call it at the beginning of main(). By default malloc raises its thresholds, up to 64 MiB,
+/// whenever a large block is freed, so one peak decides how much memory the process keeps at rest.
+/// This fixes the thresholds: blocks of a mebibyte are mapped one by one, and one mebibyte stays
+/// free at the end of a heap.
 void bound_heaps() noexcept;
 
 /// Gives whole free pages between blocks in use back, too. Other threads that allocate memory wait

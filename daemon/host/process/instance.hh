@@ -43,10 +43,11 @@ struct DirectoryLocks {
 /// during recovery instead of failing.
 class Instance {
  public:
-  /// Prepares the directories, locks state directory, journal directory and pid file, and opens
-  /// the socket, unless there is one that a supervisor `kept` for us, as it did `locks`. Errors:
-  /// which resource, and who holds it (pid and command line). With a `kept` socket clients wait,
-  /// and only the journal is worth an error: see state_lock() and lost().
+  /// Prepares the directories, locks state directory, journal directory and pid file, and opens the
+  /// socket. `kept` and `locks` are the socket and the locks that a supervisor kept, if any.
+  /// Errors: name the resource and the process that holds it (pid and command line). With a `kept`
+  /// socket clients are waiting, so only trouble with the journal is an error: see state_lock() and
+  /// lost().
   [[nodiscard]] static StartResult<Instance> acquire(const config::Config& config,
                                                      KeptSocket kept = {}, KeptLocks locks = {});
 

@@ -23,8 +23,8 @@ struct SocketFile {
   [[nodiscard]] static SocketFile at(const std::string& path) noexcept;
 };
 
-/// True if who connects at `path` reaches the listening socket `fd`, as far as that can be told by
-/// the process that made it listen. Connects once.
+/// True if a client that connects at `path` reaches the listening socket `fd`, as far as the
+/// process that made it listen can tell. Connects once.
 [[nodiscard]] bool leads_to(const std::string& path, int fd);
 
 /// A listening socket that an earlier process of ours bound, and the file it bound it to.

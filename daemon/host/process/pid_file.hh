@@ -18,10 +18,10 @@ class PidFile {
   /// `kept`: as FileLock::acquire() has it.
   [[nodiscard]] static StartResult<PidFile> open(const std::string& path, Descriptor kept = {});
 
-  /// Nobody else serves here: empty until publish().
+  /// Empties the file until publish(). Call it when no other daemon serves here.
   [[nodiscard]] StartResult<void> clear();
 
-  /// Somebody else does: as it was before open().
+  /// Leaves the file as it was before open(). Call it when another daemon serves here.
   void leave() noexcept;
 
   /// Writes `pid`, decimal and a newline, by one write: a launcher that finds bytes finds all. Call
