@@ -180,7 +180,7 @@ Connection::Held Admission::take(Connection& connection) {
 }
 
 std::optional<std::int64_t> Admission::next_us() const noexcept {
-  if (room_is_due_) return 0;  // at once
+  if (room_is_due_ && holds_any()) return 0;  // at once
   std::optional<std::int64_t> next;
   for (const Connection* connection : held_) {
     if (connection->held.start) continue;  // waits for no clock

@@ -89,6 +89,20 @@ TEST_F(ShortJournal, G4_ALargeTransactionWaitsForRoomAndOthersAreServed) {
   EXPECT_EQ(read(dom0, "/local/domain/5/large0"), std::string(1900, 'x'));
 }
 
+// Bug: the loop took a whole processor from then on, because it was woken at once in each pass.
+TEST_F(ShortJournal, Bug_TheLoopSleepsAgainAfterTheLastRequestThatWaitedForRoom) {
+  const auto id = start(guest);
+  for (int k = 0; k < 100; ++k) {
+    ASSERT_EQ(write(guest, "large" + std::to_string(k), std::string(1900, 'x'), id), "OK");
+  }
+  journal.journal_bytes = 600'000;
+  EXPECT_EQ(end(guest, id), "nothing may leave");
+  journal.journal_bytes = 130'000;
+  for (int pass = 0; pass < 3; ++pass) server.end_of_pass();
+  EXPECT_EQ(take(guest), Texts{"OK"});
+  EXPECT_EQ(server.admission().next_us(), std::nullopt);
+}
+
 TEST_F(ShortJournal, G4_ARecordThatCanNeverFitIsRefusedAndSoIsOneThatWaitedTooLong) {
   const auto fill = [&](int nodes) {
     const auto id = start(guest);
