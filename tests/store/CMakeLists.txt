@@ -10,7 +10,9 @@ vxs_test(store_tree_model_test
 set(tree_sources child_index child_order child_set perm_set tree tree_load tree_node tree_walk)
 list(TRANSFORM tree_sources PREPEND ${CMAKE_SOURCE_DIR}/store/)
 list(TRANSFORM tree_sources APPEND .cc)
-vxs_library(vxs_store_colliding SOURCES ${tree_sources})
+add_library(vxs_store_colliding STATIC ${tree_sources})
+target_link_libraries(vxs_store_colliding PUBLIC vxs_flags)
+vxs_compile_as(PRODUCT vxs_store_colliding)
 target_compile_definitions(vxs_store_colliding PUBLIC VXS_TREE_HASH_BITS=3)
 vxs_test(store_tree_collision_test
   SOURCES tree_model_test.cc tree_large_test.cc tree_model.cc

@@ -34,7 +34,9 @@ elseif(NOT VXS_SANITIZE STREQUAL "")
 endif()
 
 # The tests' own code is compiled quickly rather than well, the code under test as it is shipped.
-set(VXS_TEST_CODE_OPTIONS -O0)
+# GoogleTest's definition is part of the precompiled header, which fits only code that has it too.
+# Code that it does not fit takes six seconds more, which is worth a warning.
+set(VXS_TEST_CODE_OPTIONS -O0 -DGTEST_HAS_PTHREAD=1 -Winvalid-pch -Wno-error=invalid-pch)
 
 # The counters the fuzzers steer by. Those of comparisons make every test in the same build half as
 # slow again; VXS_FUZZ=ON has them, VXS_FUZZ=light does without.
@@ -54,7 +56,7 @@ if(VXS_SANITIZE STREQUAL "address")
 endif()
 
 # The heaviest headers are parsed once for each of the two kinds of code, PRODUCT and TEST.
-set(CMAKE_PCH_WARN_INVALID OFF)  # a target with definitions of its own parses for itself
+set(CMAKE_PCH_WARN_INVALID OFF)  # a build with flags of its own parses for itself
 # libstdc++ silences false warnings about its strings by pragmas, which g++ forgets in a precompiled header.
 target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow>)
 file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/pch/empty.cc CONTENT "")
@@ -78,7 +80,6 @@ endfunction()
 function(vxs_compile_by_folder name)
   file(RELATIVE_PATH folder ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
   if(folder MATCHES "^tests" AND NOT folder MATCHES "^tests/bench")
-    target_compile_definitions(${name} PRIVATE $<TARGET_PROPERTY:vxs_pch_TEST,COMPILE_DEFINITIONS>)
     vxs_compile_as(TEST ${name})
   else()
     vxs_compile_as(PRODUCT ${name})
