@@ -16,7 +16,7 @@ tests:
       - {series: 'vxenstored_history_state{instance="a",state="ok"}', values: '1x30'}
       - {series: 'vxenstored_history_state{instance="a",state="resting"}', values: '0x30'}
       - {series: 'vxenstored_filesystem_free_bytes{instance="a",beside="history"}', values: '900x30'}
-      - {series: 'vxenstored_filesystem_free_bytes{instance="a",beside="journal"}', values: '1x30'}
+      - {series: 'vxenstored_filesystem_free_bytes{instance="a",beside="journal"}', values: '150x30'}
       - {series: 'vxenstored_history_keeps_free_bytes{instance="a"}', values: '100x30'}
       - {series: 'vxenstored_domain_stopped_timestamp_seconds{instance="a",domid="5"}', values: '-9999x30'}
       - {series: 'vxenstored_replication_behind_seconds{instance="a"}', values: '0.2x30'}
@@ -38,6 +38,7 @@ tests:
       - {series: 'vxenstored_history_state{instance="b",state="ok"}', values: '0x30'}
       - {series: 'vxenstored_history_state{instance="b",state="resting"}', values: '1x30'}
       - {series: 'vxenstored_filesystem_free_bytes{instance="b",beside="history"}', values: '150x30'}
+      - {series: 'vxenstored_filesystem_free_bytes{instance="b",beside="journal"}', values: '5x30'}
       - {series: 'vxenstored_history_keeps_free_bytes{instance="b"}', values: '100x30'}
       - {series: 'vxenstored_domain_stopped_timestamp_seconds{instance="b",domid="5",name="web1",quota="nodes"}', values: '1000x30'}
       - {series: 'vxenstored_replication_behind_seconds{instance="b"}', values: '90x30'}
@@ -53,6 +54,7 @@ tests:
           - {labels: '{alertname="XenstoreRequestKillsDaemon"}', value: 1}
           - {labels: '{alertname="XenstoreUnsupervised"}', value: 1}
           - {labels: '{alertname="XenstoreJournalNearlyFull"}', value: 1}
+          - {labels: '{alertname="XenstoreJournalLacksRoom"}', value: 1}
           - {labels: '{alertname="XenstoreHistoryNotWritten"}', value: 1}
           - {labels: '{alertname="XenstoreHistoryRestsSoon"}', value: 1}
           - {labels: '{alertname="XenstoreGuestStopped"}', value: 1}

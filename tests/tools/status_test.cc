@@ -12,12 +12,14 @@
 #include <map>
 #include <string>
 #include <thread>
+#include <utility>
 
 #include "tests/tools/fixture.hh"
 
 namespace vxs::test {
 namespace {
 
+using namespace std::string_literals;
 using testing::HasSubstr;
 
 /// A daemon that answers each client's first request with the reply given.
@@ -95,8 +97,7 @@ TEST_F(StatusTest, WithoutADaemonSaysSoAndShowsTheRest) {
 }
 
 TEST_F(StatusTest, AllIsWhateverTheDaemonSaysOfItself) {
-  FakeDaemon daemon(socket_path(), 0,
-                    std::string("seq: 15\nlag: 0.2 s\nweird key: \x1b[31m\n\0", 38));
+  FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nlag: 0.2 s\nweird key: \x1b[31m\n\0"s);
   const Outcome run = vxs({"status", "--all"});
   EXPECT_EQ(run.exit_code, 0) << run.out;
   EXPECT_EQ(daemon.header[0], 0u);  // CONTROL
@@ -107,7 +108,7 @@ TEST_F(StatusTest, AllIsWhateverTheDaemonSaysOfItself) {
 }
 
 TEST_F(StatusTest, JsonIsOneObjectWithAllParts) {
-  FakeDaemon daemon(socket_path(), 0, std::string("seq: 15\nhistory: resting\n\0", 26));
+  FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nhistory: resting\n\0"s);
   const auto all = objects(vxs({"status", "--json"}).out);
   ASSERT_EQ(all.size(), 1u);
   EXPECT_EQ(all[0]["daemon"]["seq"], "15");
@@ -118,10 +119,32 @@ TEST_F(StatusTest, JsonIsOneObjectWithAllParts) {
 }
 
 TEST_F(StatusTest, AnotherXenstoredIsNamedAsSuch) {
-  FakeDaemon daemon(socket_path(), 16, std::string("EINVAL\0", 7));
-  const Outcome run = vxs({"status"});
-  EXPECT_EQ(run.exit_code, 1);
-  EXPECT_THAT(unwrapped(run.out), HasSubstr("is no vxenstored"));
+  // The C daemon, oxenstored, and one that says anything.
+  for (const auto& [type, reply] :
+       {std::pair{16U, "EINVAL\0"s}, {0U, "OK\0"s}, {0U, "error: unknown\n\0"s}}) {
+    std::filesystem::remove(socket_path());
+    FakeDaemon daemon(socket_path(), type, reply);
+    const Outcome run = vxs({"status"});
+    EXPECT_EQ(run.exit_code, 1) << reply;
+    EXPECT_THAT(unwrapped(run.out), HasSubstr("! another daemon serves at " + socket_path()));
+    EXPECT_THAT(unwrapped(run.out), HasSubstr("vxenstored-enable"));
+    EXPECT_THAT(unwrapped(run.out), testing::Not(HasSubstr("systemctl")));
+    EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_up 0\n")) << reply;
+  }
+}
+
+TEST_F(StatusTest, TheOkOfOxenstoredIsNoAnswerToOtherCommandsEither) {
+  FakeDaemon daemon(socket_path(), 0, "OK\0"s);
+  const Outcome run = vxs({"quota"});
+  EXPECT_NE(run.exit_code, 0) << run.out;
+  EXPECT_THAT(run.err, HasSubstr("is no vxenstored"));
+}
+
+TEST_F(StatusTest, SaysThatTheJournalHasLessRoomThanItMayTake) {
+  std::filesystem::create_directory(dir_.path() + "/journal");
+  FakeDaemon daemon(socket_path(), 0,
+                    "version: 1\njournal-bytes: 90\njournal-budget: 1000000000000000000\n\0"s);
+  EXPECT_THAT(vxs({"status"}).out, HasSubstr("! The journal lacks room"));
 }
 
 // However much is wrong, the worst is seen first, and nothing scrolls away.
@@ -129,7 +152,7 @@ TEST_F(StatusTest, FitsAScreenAndBeginsWithWhatIsUrgent) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const auto now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   std::string status =
-      "seq: 15\njournal: ok\nnodes: 12034\njournal-bytes: 90\njournal-budget: 100\n"
+      "version: 1\nseq: 15\njournal: ok\nnodes: 12034\njournal-bytes: 90\njournal-budget: 100\n"
       "supervisor: none\npoison-bundles: 2\npoison-newest: /var/lib/vxenstored/poison/20261220\n"
       "history: resting\nhistory-repository: /var/lib/vxenstored/history.git\n"
       "history-beyond-share: dom5\nstopped-by-quota: ";

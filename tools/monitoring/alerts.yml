@@ -11,7 +11,8 @@ groups:
           summary: No vxenstored answers on {{ $labels.instance }}
           description: >-
             No VM can be started, changed or stopped there; those that run go on. See
-            `journalctl -t xenstored`, and start it if none runs.
+            `journalctl -t xenstored`, and start it if none runs. Or a stock daemon serves instead:
+            `vxs status` tells.
 
       - alert: XenstoreWritesRefused
         expr: vxenstored_journal_failing == 1
@@ -57,6 +58,18 @@ groups:
         annotations:
           summary: The journal of Xenstore on {{ $labels.instance }} is nearly full
           description: Guests that write much have to wait. `vxs top` says who writes most.
+
+      - alert: XenstoreJournalLacksRoom
+        expr: >-
+          vxenstored_filesystem_free_bytes{beside="journal"}
+          < ignoring(beside) (vxenstored_journal_limit_bytes - vxenstored_journal_bytes)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The file system of the journal of Xenstore on {{ $labels.instance }} is nearly full
+          description: >-
+            {{ $value | humanize1024 }}B are free, less than the journal may still take. Without room
+            every write is refused. `vxs status` names its directory; make room there.
 
       - alert: XenstoreHistoryNotWritten
         expr: vxenstored_history_state{state!~"ok|off"} == 1

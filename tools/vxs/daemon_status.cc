@@ -67,6 +67,10 @@ Answer ask(const std::string& socket, std::chrono::milliseconds patience,
 
 }  // namespace
 
+std::string another_daemon_at(const std::string& socket) {
+  return fmt::format("another daemon serves at {}: it is no vxenstored", socket);
+}
+
 Answer ask_daemon_text(const std::string& socket, const std::string& command,
                        const std::string& arguments, std::chrono::milliseconds patience) {
   return ask(socket, patience, [socket, command, arguments](xs_handle* handle) -> Answer {
@@ -74,11 +78,11 @@ Answer ask_daemon_text(const std::string& socket, const std::string& command,
     std::string data = arguments;
     const Freed<char> text(xs_control_command(handle, name.data(), data.data(),
                                               static_cast<unsigned int>(data.size())));
+    // To a command that it does not know oxenstored answers OK, and the C daemon with an error.
+    const bool unknown =
+        text ? std::string_view(text.get()) == "OK" : errno == EINVAL || errno == ENOSYS;
+    if (unknown) return tl::make_unexpected(another_daemon_at(socket));
     if (text) return std::string(text.get());
-    if (errno == EINVAL || errno == ENOSYS) {
-      return tl::make_unexpected(
-          fmt::format("the daemon at {} is no vxenstored: it does not know {}", socket, command));
-    }
     return tl::make_unexpected(
         fmt::format("the daemon at {} refused {}: {}", socket, command, std::strerror(errno)));
   });
@@ -113,7 +117,11 @@ tl::expected<DaemonStatus, std::string> ask_daemon(const std::string& socket,
                                                    std::chrono::milliseconds patience) {
   const auto text = ask_daemon_text(socket, "vxs-status", {}, patience);
   if (!text) return tl::make_unexpected(text.error());
-  return parse(*text);
+  DaemonStatus status = parse(*text);
+  if (std::ranges::none_of(status, [](const auto& line) { return line.first == "version"; })) {
+    return tl::make_unexpected(another_daemon_at(socket));
+  }
+  return status;
 }
 
 }  // namespace vxs::tools

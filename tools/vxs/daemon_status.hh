@@ -24,6 +24,9 @@ inline constexpr const char* kReplicatorStatusName = "replicator-status";
 /// A daemon that hangs must not hang its diagnosis.
 inline constexpr std::chrono::milliseconds kAnswerPatience{5000};
 
+/// The error of the questions below if the daemon that answers is a stock one.
+[[nodiscard]] std::string another_daemon_at(const std::string& socket);
+
 /// Asks the daemon at `socket`, for at most `patience`. Error: a sentence that says why there is no
 /// answer.
 [[nodiscard]] tl::expected<DaemonStatus, std::string> ask_daemon(

@@ -18,7 +18,11 @@ class Finder {
   explicit Finder(const Survey& survey) : survey_(survey) {}
 
   std::vector<Trouble> find() {
-    if (!survey_.daemon) {
+    if (!survey_.daemon && survey_.daemon.error() == another_daemon_at(survey_.location.socket)) {
+      add_urgent(survey_.daemon.error() + ".",
+                 "The host has a store, but no history is written. To change to vxenstored, with "
+                 "all clients and guests: vxenstored-enable.");
+    } else if (!survey_.daemon) {
       add_urgent(
           survey_.daemon.error() + ".",
           "Whatever asks Xenstore waits or fails until one does; guests go on running. Its log "
@@ -47,11 +51,18 @@ class Finder {
   void look_at_journal(const DaemonStatus& daemon) {
     const std::uint64_t bytes = told_number(daemon, "journal-bytes");
     const std::uint64_t budget = told_number(daemon, "journal-budget");
+    const store::Space& space = survey_.journal_space;
     if (told(daemon, "journal") == "failing") {
       add_urgent(
           fmt::format("Every write is refused: the journal in {} takes none.", survey_.journal_dir),
           "Reads go on. If its disk is full, make room there; if `vxs fsck` finds damage, the "
           "daemon's log says how to go on.");
+    } else if (space.total != 0 && space.free + bytes < budget) {
+      add(fmt::format("The journal lacks room: the file system of {} has {} MiB free.",
+                      survey_.journal_dir, space.free / kMib),
+          fmt::format("It may grow by {} MiB, and without room every write is refused. Make room "
+                      "there.",
+                      (budget - bytes) / kMib));
     } else if (budget != 0 && bytes > budget / 4 * 3) {
       add(fmt::format("The journal is nearly full: {} of {} MiB. Guests that write much wait.",
                       bytes / kMib, budget / kMib),
