@@ -120,11 +120,11 @@ void Daemon::housekeeping(Interest& move_bases) {
 
 void Daemon::look_at_files() {
   // During a hot swap another program may have been told of the socket already.
-  if (!sockets_->is_stopping()) {
-    const process::Descriptor former = listener_.look();
-    if (former) sockets_->listen_on(listener_.fd());
-  }
-  if (!config_.pid_file.empty() && !directories_.env().exists(config_.pid_file)) {
+  const process::Descriptor former =
+      sockets_->is_stopping() ? process::Descriptor() : listener_.look();
+  if (former) sockets_->listen_on(listener_.fd());
+  // An oxenstored that replaced the socket has overwritten the pid file too: it ignores the lock.
+  if (!config_.pid_file.empty() && (former || !directories_.env().exists(config_.pid_file))) {
     hooks_.write_pid_file(supervisor_ != nullptr ? supervisor_->supervisor_pid() : ::getpid());
   }
   directories_.look(journal());
