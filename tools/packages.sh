@@ -35,6 +35,9 @@ xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libxen-dev bash util-linux m
 # Besides, for `tools/package deb`.
 package_packages=(dpkg-dev debhelper po-debconf gettext lintian)
 
+# Besides, for `tools/package rpm`.
+rpm_packages=(rpm dpkg-dev)
+
 # install_missing PACKAGE…: asks apt for what dpkg does not have; needs root or sudo only then.
 install_missing() {
   local package missing=() as_root=()
