@@ -172,8 +172,8 @@ test('a change is on the screen within a second', async () => {
 });
 
 test('the files of the page are small', async () => {
-  const page = await openPage(browser, server);
-  await page.locator('.lane.vm').first().waitFor();
+  const page = await openPage(browser, server, { path: '#/log' }); // the start page is drawn before it has all files
+  await page.locator('.change').first().waitFor();
   const urls = await page.evaluate(() => performance.getEntriesByType('resource').map((each) => each.name));
   await page.context().close();
   const files = [`${server.origin}/`, ...new Set(urls.filter((url) => !url.includes('/api/')))];

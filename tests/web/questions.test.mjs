@@ -110,7 +110,7 @@ question('what was just before the crash of later1, and when was it', '', async 
 });
 
 question('which nodes outlived their domain', '', async (hand) => {
-  await hand.open(page.locator('.toolbar a:has-text("Left nodes")').first());
+  await hand.open(page.locator('.toolbar a:has-text("Leftovers")').first());
   await hand.open(await lineOf('earlier1'));
   await said('aside details', '/local/domain/0/backend/vbd/12');
   assert.equal(await page.locator('.lane.vm:has-text("web1")').count(), 0);
@@ -137,6 +137,16 @@ question('what was the tree at a time, and how does a deleted subtree come back'
   await said('.node', 'monday');
 });
 
+question('what was the tree at a time that somebody types', '#/log?by=backupd', async (hand) => {
+  const [day, time] = await Promise.all(['h3', 'time'].map((each) => page.locator(`.changes ${each}`).first().innerText()));
+  await hand.open(page.locator('#views a:has-text("Tree")'));
+  await hand.type(page.locator('input[name=at]'), `${day}T${time}`);
+  await hand.open(page.locator('.filters button'));
+  await said('.filters a', 'Now');
+  await hand.open(page.getByLabel('Nodes below tool'));
+  await said('.node', 'backup');
+});
+
 question('who writes most', '', async (hand) => {
   await hand.open(page.locator('#views a:has-text("Writers")').first());
   assert.match(await said('tbody tr', 'web2'), /web2\/3\s+20\d\s+[12]\d/);
@@ -154,13 +164,16 @@ question('who took a directory from its guest', '#/log', async (hand) => {
 question('what did one command write', '', async (hand) => {
   await hand.type(page.locator('#search'), 'fix-perms');
   await page.keyboard.press('Enter');
-  await hand.open(page.locator('h2:has-text("Done by it") a').first());
+  await hand.open(page.locator('h2:has-text("Changes by") a').first());
   await said('.log .change', 'perms');
   await page.locator('.log .change').nth(1).waitFor(); // they come one after the other
   assert.equal(await page.locator('.log .change').count(), 2);
 });
 
-question('since when does any VM have the bridge xenbr7', '#/log?value=xenbr7', async () => {
+question('since when does any VM have the bridge xenbr7', '#/log', async (hand) => {
+  await hand.type(page.locator('input[name=value]'), 'xenbr7');
+  await hand.open(page.locator('.filters button'));
+  await page.locator('.change', { hasText: 'cleanup' }).first().waitFor({ state: 'detached' });
   await said('.change', 'netadmin');
   assert.match(await page.locator('.change').last().innerText(), /netadmin/);
 });
@@ -196,6 +209,16 @@ test('a time that is typed is in the zone of the times that are shown', async ()
   await abroad.locator('.change').nth(10).waitFor();
   assert.equal(await abroad.locator('.change time').first().innerText(), time);
   await abroad.context().close();
+});
+
+test('a VM that is not among the lanes is compared with a good one, too', () =>
+  onPage('#/lives?vm=bridge1', () => said('aside summary', 'How its start differs')));
+
+test('the tree scrolls to the node that a link names', async () => {
+  const viewport = { width: 1280, height: 300 };
+  const low = await openPage(browser, server, { path: '#/tree?path=/local/domain/19/name', viewport });
+  await low.waitForFunction(() => document.querySelector('.node.open')?.getBoundingClientRect().top < innerHeight);
+  await low.context().close();
 });
 
 test('search finds some names of a path, and each writer leads to its changes', async () => {

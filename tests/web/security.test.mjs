@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import http from 'node:http';
+import net from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -17,6 +18,24 @@ let server;
 let browser;
 let page;
 
+/// A transaction reads `path`, and fails because `value` is written there before it ends.
+async function makeConflict(path, value) {
+  const [READ, START, END, WRITE] = [2, 6, 7, 11];
+  const socket = net.connect(daemon.environment.XENSTORED_PATH);
+  async function request(type, transaction, text) {
+    const head = new Uint32Array([type, 0, transaction, Buffer.byteLength(text)]);
+    socket.write(Buffer.concat([Buffer.from(head.buffer), Buffer.from(text)]));
+    const [answer] = await once(socket, 'data');
+    return answer.toString('latin1', head.byteLength, answer.length - 1);
+  }
+  const id = Number(await request(START, 0, '\0'));
+  await request(READ, id, `${path}\0`);
+  await request(WRITE, id, `/tool/copy\0${value}`);
+  await daemon.write(path, value);
+  assert.equal(await request(END, id, 'T\0'), 'EAGAIN');
+  socket.end();
+}
+
 before(async () => {
   dir = await mkdtemp('/tmp/vxs-web-');
   daemon = await startDaemon(dir);
@@ -25,6 +44,7 @@ before(async () => {
   await write('/local/domain/7/device/vif/0/state', hostile);
   await write(`/tool/${'x'.repeat(200)}`, hostile.repeat(20));
   await write('/tool/turned', 'ab\u202Ecd\u0007');
+  await makeConflict(`/tool/${'x'.repeat(200)}`, hostile);
   server = await startServer([], daemon.environment);
   browser = await startBrowser();
   page = await openPage(browser, server);
@@ -40,7 +60,8 @@ const go = (place) => page.goto(`${server.origin}/${place}`);
 
 test('a guest named <img onerror=…> is text in every view', async () => {
   for (const place of ['#/', '#/lives?vm=dom7', '#/log', '#/log?change=3', '#/tree?path=/local/domain/7/name',
-    '#/writers?by=path', `#/search?q=${encodeURIComponent(hostile)}`]) {
+    '#/conflicts', '#/writers?by=path', `#/search?q=${encodeURIComponent(hostile)}`]) {
+    await go('icon.svg'); // so that the text of the view before is gone
     await go(place);
     await page.locator('main', { hasText: /onerror|domain\/7/ }).waitFor();
     await sleep(300);
@@ -48,6 +69,32 @@ test('a guest named <img onerror=…> is text in every view', async () => {
     assert.doesNotMatch(await page.title(), /owned/);
     assert.deepEqual(page.faults, [], place);
   }
+});
+
+test('the VMs of all hosts are a view, in which a hostile name is text', async () => {
+  const other = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
+  // Lines of `vxs fleet vms --json`, which needs etcd.
+  const vm = { name: hostile, uuid: '6f1c0a52-7d1e-4c59-9a55-0c1d2e3f4a5b', domid: 7, since: '2026-12-20T22:35:10Z' };
+  const rows = [{ ...vm, host: 'xen1', live: true, 'also-on': ['xen2'] }, { ...vm, host: 'xen3', live: false }];
+  await other.route('**/api/fleet?*', (route) => route.fulfill({ body: rows.map((row) => `${JSON.stringify(row)}\n`).join('') }));
+  await other.reload();
+  await other.locator('#views a', { hasText: 'Hosts' }).waitFor();
+  await other.keyboard.press('6');
+  await other.locator('tr.bad', { hasText: `${hostile} ▲ runs on xen2, too` }).waitFor();
+  await other.locator('tr', { hasText: 'xen3 silent' }).waitFor();
+  assert.equal(await other.locator('img').count(), 0);
+  assert.deepEqual(other.faults, []);
+  await other.context().close();
+});
+
+test('long texts of a guest make no view wider than a phone', async () => {
+  const phone = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
+  for (const place of ['#/log', '#/conflicts', '#/writers?by=path', '#/search?q=onerror']) {
+    await phone.goto(`${server.origin}/${place}`);
+    const view = phone.locator(`.view.${/\w+/.exec(place)}`, { hasText: /xxx/ });
+    assert.equal(await view.evaluate((it) => it.scrollWidth - it.clientWidth), 0, place);
+  }
+  await phone.context().close();
 });
 
 test('characters that turn or hide text are seen', async () => {
@@ -151,7 +198,7 @@ test('a page that is closed leaves no process behind', async () => {
 test('a guest with hundreds of devices does not blank the page', async () => {
   const nodes = Array.from({ length: 200 }, (_, i) => [`/local/domain/7/device/vbd/${i}/state`, '1']);
   await run('xenstore-write', nodes.flat(), { env: daemon.environment });
-  const other = await openPage(browser, server, { path: '#/constructor' });
+  const other = await openPage(browser, server, { path: '#/constructor?show=constructor' });
   await other.locator('.lane.device').nth(190).scrollIntoViewIfNeeded();
   await sleep(300);
   assert.ok((await other.locator('.lane.device').count()) > 0);

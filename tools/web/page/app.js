@@ -1,34 +1,42 @@
 // The frame around the views: where they are, search, and whether what is shown is current.
-import { Change } from './changes.js';
+import { Change, Said } from './changes.js';
 import { ask, follow, hostName, isCopy, takeToken, useAnswer, useIsDrawn } from './client.js';
-import { Conflicts } from './conflicts.js';
-import { Hosts } from './hosts.js';
 import { help, useKeys } from './keys.js';
 import { Lives } from './lives.js';
-import { Log } from './log.js';
 import { html, render, useEffect, useRef, useState } from './preact.js';
 import { go, to, useRoute } from './route.js';
-import { Search } from './search.js';
-import { Tree } from './tree.js';
-import { Writers } from './writers.js';
 
 const views = {
   __proto__: null, // an address may name anything
-  lives: ['Lives', Lives],
-  log: ['Log', Log],
-  tree: ['Tree', Tree],
-  conflicts: ['Conflicts', Conflicts],
-  writers: ['Writers', Writers],
-  hosts: ['Hosts', Hosts],
-  search: [null, Search],
+  lives: 'Lives',
+  log: 'Log',
+  tree: 'Tree',
+  conflicts: 'Conflicts',
+  writers: 'Writers',
+  hosts: 'Hosts',
+  search: 'Search',
 };
 const states = {
   wait: ['…', 'Connecting'],
   live: ['live', 'Changes appear here within a second'],
-  copy: ['copy', 'This history was named with --repository. What is added to it appears here'],
+  copy: ['recorded', 'This history was named with --repository. What is added to it appears here'],
   trouble: ['trouble', 'What is shown may be old'],
   lost: ['no connection', 'Does vxs web still run, and the ssh to it? This page tries again by itself'],
 };
+
+/// The components of the views by their names, or {error}. All but Lives are loaded only once `isWanted`, so that
+/// the start page waits for fewer files.
+function useComponents(isWanted) {
+  const [components, setComponents] = useState({});
+  useEffect(() => {
+    if (!isWanted) return;
+    Promise.all(Object.keys(views).map((key) => import(`./${key}.js`))).then(
+      (modules) => setComponents(Object.assign({}, ...modules)),
+      () => setComponents({ error: new Error('The server did not send this view. Load the page again.') }),
+    );
+  }, [isWanted]);
+  return { ...components, Lives };
+}
 
 /// What `vxs status` calls urgent. It is asked once a minute, because a dead daemon sends no change.
 function useTroubles(isWanted) {
@@ -50,22 +58,23 @@ function useTroubles(isWanted) {
   return troubles;
 }
 
-function Top({ route, state, conflicts }) {
+function Top({ view, route, state, conflicts, openHelp }) {
   const hosts = useAnswer(useIsDrawn() ? 'fleet' : null, {}, true);
   const [text, title] = states[state];
   const submit = (event) => {
     event.preventDefault();
     go('search', { q: new FormData(event.target).get('q').trim() });
   };
-  const named = Object.entries(views).filter(([key, [name]]) => name && (key !== 'hosts' || hosts.rows.length > 0));
+  const named = Object.entries(views).filter(([key]) => key !== 'search' && (key !== 'hosts' || hosts.rows.length > 0));
   return html`<header id="top">
     <h1>${hostName()}</h1>
-    <nav id="views">${named.map(([key, [name]]) => html`<a key=${key} href=${to(key)}
-      aria-current=${route.view === key ? 'page' : null}>${name}
+    <nav id="views">${named.map(([key, name]) => html`<a key=${key} href=${to(key)}
+      aria-current=${view === key ? 'page' : null}>${name}
       ${key === 'conflicts' && conflicts.rows.length > 0 && html` <small>${conflicts.rows.length}</small>`}</a>`)}</nav>
     <form role="search" onSubmit=${submit}><input id="search" name="q" key=${route.fields.q} defaultValue=${route.fields.q ?? ''}
       placeholder="VM, path, command, value …  ( / )" aria-label="Search" spellcheck=${false} autocomplete="off" /></form>
     <span class=${`state ${state}`} title=${title} role="status">${text}</span>
+    <button class="keys" onClick=${openHelp} title="Keys (?)" aria-label="Keys">?</button>
   </header>`;
 }
 
@@ -93,21 +102,24 @@ function App() {
   });
   const isDrawn = useIsDrawn();
   useEffect(() => (isDrawn ? follow(setState) : undefined), [isDrawn]);
+  const view = route.view in views ? route.view : 'lives';
+  const components = useComponents(isDrawn || view !== 'lives');
   useEffect(() => {
-    document.title = `${views[route.view]?.[0] ?? 'Search'} – ${hostName()}`;
-  }, [route.view]);
+    document.title = `${views[view]} – ${hostName()}`;
+  }, [view]);
   const conflicts = useAnswer(isDrawn || route.view === 'conflicts' ? 'conflicts' : null);
   const troubles = useTroubles(state === 'live' && !isCopy());
   const whileLive = isCopy() ? 'copy' : troubles.length > 0 ? 'trouble' : 'live';
   if (state === 'refused') return html`<${Refused} />`;
-  const [, View] = views[route.view] ?? views.lives;
+  const View = components[views[view]];
   const { change, ...fields } = route.fields;
   return html`
-    <${Top} route=${route} state=${state === 'live' ? whileLive : state} conflicts=${conflicts} />
+    <${Top} view=${view} route=${route} state=${state === 'live' ? whileLive : state} conflicts=${conflicts}
+      openHelp=${() => setHelp(true)} />
     ${troubles.map(({ what, advice }) => html`<p class="note bad" role="alert"><b>${what}</b> ${advice}</p>`)}
     ${conflicts.note && html`<p class="note">${conflicts.note}</p>`}
     <main class=${change ? 'has-change' : ''}>
-      <${View} route=${route} conflicts=${conflicts} />
+      ${View ? html`<${View} route=${route} conflicts=${conflicts} />` : html`<${Said} error=${components.error} />`}
       ${change && html`<${Change} key=${change} name=${change} close=${to(route.view, fields)} />`}
     </main>
     ${hasHelp && html`<${Help} close=${() => setHelp(false)} />`}

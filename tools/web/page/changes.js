@@ -7,6 +7,8 @@ import { clock, date } from './time.js';
 /// What `show` finds it by.
 const nameOf = (row) => row.seq ?? row.commit;
 
+export const nodes = (count) => `${count} ${count === 1 ? 'node' : 'nodes'}`;
+
 /// One line each, newest first, with the day where it changes. A click opens the change beside the view.
 export function Changes({ rows, route }) {
   let day = '';
@@ -27,7 +29,7 @@ export function Changes({ rows, route }) {
           <time>${clock(ms)}</time>
           <span class="who">${row.who}</span>
           <span class="vm">${row.vm}</span>
-          <span class="what">${row.what}</span>
+          <span class="what" title=${row.what}>${row.what}</span>
         </a>`;
     })}
   </div>`;

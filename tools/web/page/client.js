@@ -135,14 +135,16 @@ export function follow(show) {
   begin();
 }
 
-let noteAnswer;
-const firstAnswer = new Promise((resolve) => (noteAnswer = resolve));
-setTimeout(noteAnswer, 500);
-/// False until the view has its first answer, for half a second at most. The first picture is there sooner if
-/// nothing else is asked meanwhile.
+let notePicture;
+const firstPicture = new Promise((resolve) => (notePicture = resolve));
+setTimeout(notePicture, 2000);
+/// The timer runs after the browser has painted the next frame.
+const noteAnswer = () => requestAnimationFrame(() => setTimeout(notePicture));
+/// False until the view has drawn its first answer, for two seconds at most. The first picture is there
+/// sooner if nothing else is asked meanwhile.
 export function useIsDrawn() {
   const [isDrawn, setDrawn] = useState(false);
-  useEffect(() => void firstAnswer.then(() => setDrawn(true)), []);
+  useEffect(() => void firstPicture.then(() => setDrawn(true)), []);
   return isDrawn;
 }
 

@@ -13,7 +13,7 @@ export function Hosts() {
     ${rows.length > 0 && html`<table>
       <thead><tr><th>VM</th><th>Host</th><th>Domain</th><th>Since</th><th>UUID</th></tr></thead>
       <tbody>${rows.map((row) => html`<tr key=${row.host + row.uuid} class=${row['also-on'] ? 'bad' : ''}>
-        <td><b>${row.name}</b>${row['also-on'] && html` <small>runs on ${row['also-on'].join(' and ')}, too</small>`}</td>
+        <td><b data-row tabindex="0">${row.name}</b>${row['also-on'] && html` <small>▲ runs on ${row['also-on'].join(' and ')}, too</small>`}</td>
         <td>${row.host}${!row.live && html` <small>silent</small>`}</td>
         <td>dom${row.domid}</td><td>${moment(row.since)}</td><td><small>${row.uuid}</small></td>
       </tr>`)}</tbody>

@@ -1,7 +1,7 @@
 // The panel of one VM: why it failed, each step of its devices, and what happened last.
-import { Changes, Panel, Said } from './changes.js';
+import { Changes, nodes, Panel, Said } from './changes.js';
 import { useAnswer } from './client.js';
-import { labelOf } from './lanes.js';
+import { keyOf, labelOf } from './lanes.js';
 import { html, useState } from './preact.js';
 import { to } from './route.js';
 import { clock, date, duration } from './time.js';
@@ -65,8 +65,19 @@ function Comparison({ good, bad }) {
   </details>`;
 }
 
-/// `vm`: as keyOf() names it. `good`: a VM that started well, {key, label}. `left`: paths that outlived it.
-export function Life({ vm, device, route, close, good, left }) {
+/// One that started well, to compare `life` with: at about the same time, and if possible with the same kinds
+/// of devices.
+function goodOne(lives, life) {
+  const classes = (each) => each.devices.map((device) => device.class).sort().join();
+  const distance = (each) =>
+    Math.abs(Date.parse(each.from) - Date.parse(life.from)) + (classes(each) === classes(life) ? 0 : 1e15);
+  const good = lives.filter((each) => each.connected && each.devices.length > 0);
+  const best = good.sort((a, b) => distance(a) - distance(b))[0];
+  return best && { key: keyOf(best), label: labelOf(best) };
+}
+
+/// `vm`: as keyOf() names it. `lives`: those to compare it with. `left`: paths that outlived it.
+export function Life({ vm, device, route, close, lives, left }) {
   const { rows, error, isComplete } = useAnswer('why', { vm });
   const [life] = rows;
   // What a toolstack removes after a crash is of no interest.
@@ -78,6 +89,7 @@ export function Life({ vm, device, route, close, good, left }) {
   const from = Date.parse(life.from);
   const end = Date.parse(life.to ?? life.known_until);
   const { cause } = life;
+  const good = cause && goodOne(lives, life);
   return html`<${Panel} title=${`${labelOf(life)} = dom${life.domid}`} close=${close}>
     <p>
       ${date(from)} ${clock(from)}, ${life.to ? `for ${duration(end - from)}` : `running for ${duration(end - from)}`}
@@ -88,9 +100,9 @@ export function Life({ vm, device, route, close, good, left }) {
     ${life.devices.map((each) => html`<${Device}
       device=${each} cause=${cause} route=${route} isOpen=${device === `${each.class} ${each.id}`} />`)}
     ${life.devices.length === 0 && html`<p class="said">It has no devices.</p>`}
-    ${cause && good && html`<${Comparison} good=${good} bad=${vm} />`}
+    ${good && html`<${Comparison} good=${good} bad=${vm} />`}
     ${left?.length > 0 && html`<details open>
-      <summary>Outlived it: ${left.length} ${left.length === 1 ? 'node' : 'nodes'}</summary>
+      <summary>Outlived it: ${nodes(left.length)}</summary>
       <ul class="nodes">${left.slice(0, 100).map((path) => html`<li>
         <a href=${to('tree', { path })}>${path}</a></li>`)}</ul>
     </details>`}

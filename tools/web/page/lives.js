@@ -1,6 +1,6 @@
 // The start page: each VM's life and that of its devices on one line of time. Only what is seen is in the
 // document, because a host may have thousands of lives.
-import { Said } from './changes.js';
+import { nodes, Said } from './changes.js';
 import { useAnswer, useIsDrawn } from './client.js';
 import { barOfLife, barsOf, keyOf, labelOf, place, placeText, usualRange } from './lanes.js';
 import { Life } from './life.js';
@@ -13,11 +13,14 @@ const deviceHeight = 18;
 const gap = 8;
 
 const filters = {
+  __proto__: null, // an address may name anything
   '': { name: 'All', has: () => true },
   failed: { name: 'Failed', has: (life) => !life.connected },
   there: { name: 'There now', has: (life) => life.there },
-  left: { name: 'Left nodes', has: (life) => life.left.length > 0 },
+  left: { name: 'Leftovers', has: (life) => life.left.length > 0 },
 };
+
+const legend = { starting: 'starting', connected: 'connected', failed: 'failed', stopped: 'did not get that far' };
 
 const Bars = ({ bars }) =>
   bars.map((bar) => html`<i class=${`bar ${bar.kind}`} style=${{ left: `${bar.left}%`, width: `${bar.width}%` }} />`);
@@ -31,13 +34,14 @@ function DeviceLane({ life, device, range, route }) {
   const name = `${device.class} ${device.id}`;
   const bars = barsOf(range, life, device);
   const isCause = life.cause?.device === name;
+  const hasFailed = device.outcome === 'failed';
   const isOpen = route.fields.vm === keyOf(life) && route.fields.device === name;
   return html`<a
     data-row
     class=${`lane device ${isOpen ? 'open' : ''}`}
     href=${to('lives', { show: route.fields.show, vm: keyOf(life), device: name })}
   >
-    <span class="names">${device.outcome === 'failed' && '▲ '}${name}</span>
+    <span class=${`names ${hasFailed ? 'bad' : ''}`}>${hasFailed && '▲ '}${name}</span>
     <span class="track">
       <${Bars} bars=${bars} />
       ${isCause && html`<${Text} bars=${bars}>${life.cause.text}<//>`}
@@ -47,7 +51,7 @@ function DeviceLane({ life, device, range, route }) {
 
 /// How it ended, what it left, and that it writes very often.
 function remarksOf(life, writer) {
-  const left = life.left.length > 0 ? `left ${life.left.length} nodes` : '';
+  const left = life.left.length > 0 ? `left ${nodes(life.left.length)}` : '';
   const noise = writer ? `writes up to ${writer.most_per_second} times a second` : '';
   const cause = life.cause && !life.cause.device ? life.cause.text : '';
   return [life.end, cause, left, noise].filter(Boolean).join(', ');
@@ -67,7 +71,7 @@ function LifeLanes({ life, isSeen, top, range, route, writer }) {
       class=${`lane vm ${isOpen ? 'open' : ''}`}
       href=${to('lives', { show: route.fields.show, vm: key })}
     >
-      <span class="names"><b>${labelOf(life)}</b> <small>dom${life.domid}</small></span>
+      <span class="names" title=${labelOf(life)}><b>${labelOf(life)}</b> <small>dom${life.domid}</small></span>
       <span class="track">
         <${Bars} bars=${bars} />
         ${crash >= range.from && crash <= range.to && html`<i class="crash" style=${{ left: `${place(range, crash)}%` }} />`}
@@ -75,7 +79,7 @@ function LifeLanes({ life, isSeen, top, range, route, writer }) {
       </span>
     </a>
     ${life.devices.map((device) => html`<${DeviceLane}
-      key=${device.class + device.id} life=${life} device=${device} range=${range} route=${route} />`)}
+      key=${`${device.class} ${device.id}`} life=${life} device=${device} range=${range} route=${route} />`)}
   </section>`;
 }
 
@@ -174,8 +178,7 @@ function Toolbar({ lives, hasMore, route, zoom, reset }) {
         ${filter.name} <small>${lives.filter(filter.has).length}${hasMore && '+'}</small></a>`)}
     </nav>
     <span class="legend">
-      <i class="bar starting" /> starting <i class="bar connected" /> connected <i class="bar failed" /> failed
-      <i class="bar stopped" /> did not get that far
+      ${Object.entries(legend).map(([kind, text]) => html`<span><i class=${`bar ${kind}`} />${text}</span>`)}
     </span>
     <span class="zoom">
       <button onClick=${() => zoom(2)} title="Show more time (-)" aria-label="Show more time">−</button>
@@ -183,18 +186,6 @@ function Toolbar({ lives, hasMore, route, zoom, reset }) {
       <button onClick=${reset} title="Back to the usual range (0)">Fit</button>
     </span>
   </div>`;
-}
-
-/// One that started well, to compare `life` with: at about the same time, and if possible with the same kinds
-/// of devices.
-function goodOne(lives, life) {
-  if (!life) return null;
-  const classes = (each) => each.devices.map((device) => device.class).sort().join();
-  const distance = (each) =>
-    Math.abs(Date.parse(each.from) - Date.parse(life.from)) + (classes(each) === classes(life) ? 0 : 1e15);
-  const good = lives.filter((each) => each.connected && each.devices.length > 0);
-  const best = good.sort((a, b) => distance(a) - distance(b))[0];
-  return best && { key: keyOf(best), label: labelOf(best) };
 }
 
 export function Lives({ route, conflicts }) {
@@ -242,6 +233,6 @@ export function Lives({ route, conflicts }) {
     </div>
     ${route.fields.vm && html`<${Life}
       key=${route.fields.vm} vm=${route.fields.vm} device=${route.fields.device} route=${route}
-      close=${to('lives', { show: route.fields.show })} good=${goodOne(lives, selected)} left=${selected?.left} />`}
+      close=${to('lives', { show: route.fields.show })} lives=${lives} left=${selected?.left} />`}
   `;
 }

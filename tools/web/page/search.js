@@ -9,7 +9,7 @@ import { clock, date } from './time.js';
 function Found({ title, question, route }) {
   const { rows, error, isComplete } = useAnswer('log', { ...question, limit: 10 });
   return html`<section>
-    <h2>${title} ${rows.length > 0 && html`<a href=${to('log', question)}>all</a>`}</h2>
+    <h2>${title} ${rows.length > 0 && html`<a href=${to('log', question)}>show all</a>`}</h2>
     ${rows.length === 0 && html`<${Said} error=${error?.status === 400 ? null : error} isComplete=${isComplete} nothing="none" />`}
     <${Changes} rows=${rows} route=${route} />
   </section>`;
@@ -40,7 +40,7 @@ export function Search({ route }) {
   return html`<div class="view search">
     ${isPath && html`<${Found} title="Changes at or below this path" question=${{ path: text }} route=${route} />`}
     ${!text.startsWith('/') && html`<${Vms} text=${text} />`}
-    ${!isPath && html`<${Found} title="Done by it" question=${{ by: text }} route=${route} />`}
+    ${!isPath && html`<${Found} title="Changes by this VM or command" question=${{ by: text }} route=${route} />`}
     ${!isPath && text.includes('/') && html`<${Found}
       title="Changes of paths with these names" question=${{ path: `/**/${text}/**` }} route=${route} />`}
     <${Found} title="Values with this text" question=${{ value: text }} route=${route} />

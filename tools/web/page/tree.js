@@ -1,5 +1,5 @@
 // The tree at any moment. Each node says who changed it, and one step leads to the tree before that.
-import { Changes, Panel, Said } from './changes.js';
+import { Changes, nodes, Panel, Said } from './changes.js';
 import { useAnswer } from './client.js';
 import { html, useEffect, useState } from './preact.js';
 import { go, to } from './route.js';
@@ -11,6 +11,10 @@ function above(path) {
   const names = path.split('/').filter(Boolean).slice(0, -1);
   return ['/', ...names.map((_, i) => `/${names.slice(0, i + 1).join('/')}`)];
 }
+
+/// As a ref, it is called once for the node that becomes the selected one. It waits a frame, because a new element
+/// is not in the document yet.
+const reveal = (element) => requestAnimationFrame(() => element?.scrollIntoView({ block: 'nearest' }));
 
 /// The nodes right below a path, and below those that are open.
 function Children({ path, at, depth, opened, toggle, selected }) {
@@ -28,7 +32,8 @@ function Children({ path, at, depth, opened, toggle, selected }) {
   return rows.map((row) => {
     const isOpen = opened.has(row.path);
     return html`<li key=${row.path}>
-      <div class=${`node ${row.path === selected ? 'open' : ''}`} style=${{ paddingLeft: `${depth * 16}px` }}>
+      <div class=${`node ${row.path === selected ? 'open' : ''}`} style=${{ paddingLeft: `${depth * 16}px` }}
+        ref=${row.path === selected ? reveal : null}>
         ${row.children > 0
           ? html`<button class="twisty" aria-expanded=${isOpen} aria-label=${`Nodes below ${nameOf(row.path)}`}
               onClick=${() => toggle(row.path)}>${isOpen ? '▾' : '▸'}</button>`
@@ -37,7 +42,7 @@ function Children({ path, at, depth, opened, toggle, selected }) {
           <b>${nameOf(row.path)}</b>
           ${row.value !== '' && html`<q>${row.value}</q>`}
           ${hasVms && html`<span class="vm">${names.get(`${row.path}/name`)}</span>`}
-          ${row.children > 0 && !isOpen && html`<small>${row.children}</small>`}
+          ${row.children > 0 && !isOpen && html`<small>${nodes(row.children)}</small>`}
         </a>
       </div>
       ${isOpen && row.children > 0 && html`<ul><${Children}
@@ -51,7 +56,9 @@ function Node({ path, at, route }) {
   const changes = useAnswer('log', { path, until: at, limit: 20 }, at !== '');
   const [node] = rows;
   const [last] = changes.rows;
-  return html`<${Panel} title=${path} close=${to('tree', { at })}>
+  const close = to('tree', { at });
+  if (error?.status === 400) return html`<${Panel} title=${path} close=${close}><${Said} error=${error} /><//>`;
+  return html`<${Panel} title=${path} close=${close}>
     ${node
       ? html`<dl>
           <dt>Value</dt><dd>${node.value === '' ? html`<i>empty</i>` : html`<q>${node.value}</q>`}</dd>
@@ -63,7 +70,7 @@ function Node({ path, at, route }) {
       ${at && html`<a href=${to('tree', { path })}>As it is now</a>`}
     </p>
     ${at && node && last?.seq && html`<p>To bring back what was here then, run on the host
-      <code>vxs restore ${path} --at ${last.seq}</code></p>`}
+      <code>vxs restore ${node.path} --at ${last.seq}</code></p>`}
     <h3>Who changed it, or nodes below it</h3>
     <${Changes} rows=${changes.rows} route=${route} />
     ${changes.rows.length === 0 && html`<${Said} error=${changes.error} isComplete=${changes.isComplete} nothing="Nobody, as far as history goes back." />`}
