@@ -196,9 +196,10 @@ class Rules {
     if (!life.shut_down || life.shutdown == Shutdown::kNone) return std::nullopt;
     if (device_.ended && device_.ended->time_us < life.shut_down->time_us) return std::nullopt;
     const bool has_crashed = life.shutdown == Shutdown::kCrash;
-    const std::string how = has_crashed ? "the guest crashed (" : "the guest ended (";
+    std::string how = has_crashed ? "the guest crashed" : "the guest ended";
+    if (life.shutdown_reason != "crash") how += " (" + life.shutdown_reason + ")";
     return event(has_crashed ? Cause::kGuestCrashed : Cause::kGuestStopped, *life.shut_down,
-                 how + life.shutdown_reason + ") before its driver had connected");
+                 how + " before its driver had connected");
   }
 
   static bool is_closing(const std::string& state) { return state == "5" || state == "6"; }
