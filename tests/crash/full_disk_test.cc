@@ -150,18 +150,20 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
   }
   // Below the floor: nothing waits for history, however much is written, and the journal's budget,
   // a quarter of the file system, is used up by nothing that is kept for it. If history lagged, the
-  // journal kept much for it: when that goes there is room, and history goes on, but says so first.
+  // journal kept much for it: when that goes there is room, and history goes on for a while. So
+  // the writes are repeated until history has rested from their first to their last.
   std::string head;
   auto slowest = slow_write();
-  std::size_t goes_on = 0;
-  do {
-    goes_on = times_said(kGoesOn);
+  for (bool rested = false; !rested;) {
+    ASSERT_LT(Clock::now(), until) << daemon_->output();
+    const std::size_t goes_on = times_said(kGoesOn);
+    rested = history() == "resting";
     head = main_head(daemon_->history_dir());
     for (int i = 0; i < 20'000; i += 100) slowest = std::min(slowest, slow_write());
-  } while (times_said(kGoesOn) != goes_on && Clock::now() < until);
+    rested = rested && history() == "resting" && times_said(kGoesOn) == goes_on;
+  }
   EXPECT_LT(slowest, 10 * alone + 2ms);
   EXPECT_EQ(main_head(daemon_->history_dir()), head) << "history was written";
-  EXPECT_EQ(history(), "resting");
 
   mount_.empty();
   while (history() != "ok" ||
