@@ -33,7 +33,7 @@ command -v npm >/dev/null || page_packages+=(nodejs npm)
 xen_packages=(qemu-system-x86 lz4 zstd binutils gcc libxen-dev bash util-linux mount)
 
 # Besides, for `tools/package deb`.
-package_packages=(dpkg-dev debhelper po-debconf gettext lintian)
+package_packages=(build-essential dpkg-dev debhelper po-debconf gettext lintian)
 
 # Besides, for `tools/package rpm`.
 rpm_packages=(rpm dpkg-dev)
