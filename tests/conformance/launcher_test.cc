@@ -15,13 +15,13 @@
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
+#include "tests/support/patience.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::conformance {
 namespace {
 
 namespace fs = std::filesystem;
-using std::chrono::seconds;
 
 constexpr const char* kScript = "/etc/init.d/xen";
 constexpr const char* kHelpers = "/usr/lib/xen-common/bin";
@@ -169,7 +169,7 @@ TEST_F(DebianHost, Bug_I8_PidofXenstoredFindsOneOfOurTwoProcesses) {
   ASSERT_TRUE(children >> daemon);
   support::ChildProcess pidof(
       {.argv = {"/bin/pidof", "xenstored"}, .env = {}, .unset = {}, .output = in("pids")});
-  ASSERT_EQ(pidof.wait(seconds(10)), 0) << "it finds none";
+  ASSERT_EQ(pidof.wait(support::kPatience), 0) << "it finds none";
   std::istringstream pids(contents(in("pids")));
   int ours = 0;
   for (pid_t pid = 0; pids >> pid;) ours += pid == supervisor || pid == daemon ? 1 : 0;

@@ -14,6 +14,7 @@
 
 #include "tests/conformance/fixture.hh"
 #include "tests/support/daemon_ready.hh"
+#include "tests/support/patience.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -256,7 +257,7 @@ TEST_F(Limits, J14_BeyondSixteenMiBOfUnreadEventsThereIsOneMoreForTheWatch) {
   std::size_t events = 0;
   std::string last;
   for (; last != at(); ++events) {
-    const auto event = watcher.receive(seconds(10));
+    const auto event = watcher.receive(support::kPatience);
     ASSERT_TRUE(event) << "after " << events;
     last = event->payload.substr(0, event->payload.find('\0'));
     if (events == 0) last.clear();  // of the new watch

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "tests/conformance/fixture.hh"
+#include "tests/support/patience.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -44,7 +45,7 @@ TEST_F(Transport, A4_WhoMayConnectHasAllRights) {
                        .env = {{"XENSTORED_RUNDIR", other.dir()}},
                        .unset = {"XENSTORED_PATH"},
                        .output = {}});
-  EXPECT_EQ(nobody.wait(seconds(10)), 0);
+  EXPECT_EQ(nobody.wait(support::kPatience), 0);
   EXPECT_EQ(Client(other.socket_path()).read("/byNobody"), "1");
 }
 

@@ -7,6 +7,7 @@
 
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fakexen_library.hh"
+#include "tests/support/patience.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::support {
@@ -37,7 +38,7 @@ StockDaemon::StockDaemon(const std::string& kind, const std::string& rundir,
         std::filesystem::create_directories(rundir);
         return ChildProcess(command_for(kind, rundir, domains, machine, options));
       }()) {
-  wait_until_answering(process_, socket_path_, rundir + "/output", std::chrono::seconds(10));
+  wait_until_answering(process_, socket_path_, rundir + "/output", kPatience);
 }
 
 StockDaemon StockDaemon::start_c(const std::string& rundir, const std::string& domains,

@@ -11,6 +11,7 @@
 
 #include "daemon/host/process/descriptor.hh"
 #include "tests/daemon/shell/tiny_daemon.hh"
+#include "tests/support/patience.hh"
 
 namespace vxs::testing_shell {
 namespace {
@@ -126,7 +127,7 @@ class NotifySocket {
     std::memcpy(address.sun_path, name.data(), name.size());
     if (name.front() == '@') address.sun_path[0] = '\0';
     const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + name.size());
-    const timeval patience{10, 0};
+    const timeval patience{.tv_sec = support::kPatience.count() / 1000, .tv_usec = 0};
     ::setsockopt(socket_.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
     EXPECT_EQ(::bind(socket_.get(), reinterpret_cast<sockaddr*>(&address), size), 0);
   }
