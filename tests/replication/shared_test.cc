@@ -171,12 +171,13 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
 
   EXPECT_EQ(archive(a).err, "");
   EXPECT_EQ(archive(b).err, "");
-  EXPECT_EQ(newest(b), newest(a));
+  const std::string fetched = newest(b);  // now, because b writes as soon as a has stopped
+  EXPECT_EQ(fetched, newest(a));
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(write(a, "/a", std::to_string(i)));
   a.replicator().signal(SIGTERM);
   EXPECT_EQ(a.replicator().wait(support::kPatience), 0) << a.log();
   const std::string last = newest(a);
-  ASSERT_NE(last, newest(b));
+  ASSERT_NE(last, fetched);
   ASSERT_TRUE(eventually([&] { return write(b, "/b", "2"); })) << b.log();
   EXPECT_TRUE(eventually([&] {
     const std::string subject = git(history(b), {"log", "-1", "--format=%ce %s", "main"}).out;
