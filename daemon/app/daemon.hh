@@ -57,7 +57,7 @@ class Daemon {
   /// Clients that can be connected at once.
   [[nodiscard]] std::uint64_t room() const noexcept { return sessions_->room(); }
 
-  /// What main() does for a daemon that serves.
+  /// Functions of main() that the daemon calls while it serves.
   struct Hooks {
     /// Called when the file is lost and when another supervisor took over, because signals go to
     /// the supervisor's pid.

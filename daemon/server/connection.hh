@@ -44,7 +44,7 @@ enum Feature : std::uint32_t {
 inline constexpr std::uint32_t kSocketFeatures = 14;
 inline constexpr std::uint32_t kOfferedFeatures = 15;
 
-/// What a request may name.
+/// The kinds of path that a request accepts.
 enum class Names : std::uint8_t {
   kOrdinary,    ///< "@name" is EINVAL
   kSpecialToo,  ///< WATCH, UNWATCH, GET_PERMS, SET_PERMS (C3)
@@ -72,7 +72,7 @@ class Connection {
     kClosing,  ///< the transport sends what is queued, then closes the socket or freezes the ring
     kFrozen,   ///< a ring that is neither read nor written until it begins anew (A17, A18)
   };
-  /// What the newest request waits for before it has a reply. This is no Phase, because a request
+  /// The reason why the newest request has no reply yet. This is no Phase, because a request
   /// goes on waiting when its connection begins to close. Each wait begins and ends in kNothing.
   enum class Wait : std::uint8_t {
     kNothing,

@@ -112,7 +112,7 @@ class Delivery {
     protocol::Header end{};                          ///< of the END request
     Cause cause{};
   };
-  /// Of each kind of warning one line is written in ten seconds, because clients can repeat them.
+  /// Warnings that clients can cause again and again. The log gets one of a kind in ten seconds.
   enum class Repeated : std::uint8_t { kNoMemory, kUnread };
 
   void warn(Repeated kind, std::string_view sentence);

@@ -17,7 +17,7 @@ struct SavedRings {
   /// Rings that did not fit: those with most on their way, so that no guest can push out others.
   std::size_t left_out = 0;
 };
-/// What is published in them. The rings must be at rest. `most`: bytes.
+/// Returns the published part of each ring's slot, in at most `most` bytes. Rings must be at rest.
 [[nodiscard]] SavedRings save_rings(const SessionArea& area, std::size_t most);
 
 /// Opens slots with the same contents in an area that has none; how many. Nothing: `bytes` are no

@@ -62,7 +62,7 @@ class SocketServer {
   void granted();
 
  private:
-  /// Of each kind of warning one line is written in ten seconds, because clients can repeat them.
+  /// Warnings that clients can cause again and again. The log gets one of a kind in ten seconds.
   enum class Repeated : std::uint8_t { kNotAccepted, kNoRoom };
   void warn(Repeated kind, std::string_view sentence);
 

@@ -1,4 +1,4 @@
-// What `.special/domains` of the repository says of a domain (docs/git-layout.md, "`.special/`").
+// A domain's file below `.special/domains` of the repository (docs/git-layout.md, "`.special/`").
 // Converts texts and does not touch the repository.
 #pragma once
 

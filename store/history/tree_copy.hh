@@ -5,7 +5,7 @@
 
 namespace vxs::store {
 
-/// What an object shares with the one that was in its place. `place` is where `before` lies.
+/// Finds the bytes that the object `now` shares with its former version, which lies at `place`.
 [[nodiscard]] DeltaBase delta_base(const PackPlace& place, std::string_view now,
                                    std::string_view before);
 
