@@ -12,6 +12,14 @@ class ShortJournal : public QuotaTest {
     options.journal_budget_bytes = 1'000'000;
     return options;
   }
+  void end_a_transaction_that_has_no_room() {
+    const auto id = start(guest);
+    for (int k = 0; k < 100; ++k) {
+      ASSERT_EQ(write(guest, "large" + std::to_string(k), std::string(1900, 'x'), id), "OK");
+    }
+    journal.journal_bytes = 600'000;
+    EXPECT_EQ(end(guest, id), "nothing may leave");
+  }
 };
 
 TEST_F(ShortJournal, AFloodingGuestRestsBeforeTheOthersGetEnospc) {
@@ -70,12 +78,7 @@ TEST_F(ShortJournal, Bug_RecordsOfConflictsAreChargedToWhoFails) {
 }
 
 TEST_F(ShortJournal, G4_ALargeTransactionWaitsForRoomAndOthersAreServed) {
-  const auto id = start(guest);
-  for (int k = 0; k < 100; ++k) {
-    ASSERT_EQ(write(guest, "large" + std::to_string(k), std::string(1900, 'x'), id), "OK");
-  }
-  journal.journal_bytes = 600'000;
-  EXPECT_EQ(end(guest, id), "nothing may leave");
+  ASSERT_NO_FATAL_FAILURE(end_a_transaction_that_has_no_room());
   EXPECT_TRUE(server.admission().waits_for_room());
   server.end_of_pass();
   EXPECT_FALSE(guest.ready());
@@ -91,12 +94,7 @@ TEST_F(ShortJournal, G4_ALargeTransactionWaitsForRoomAndOthersAreServed) {
 
 // Bug: the loop took a whole processor from then on, because it was woken at once in each pass.
 TEST_F(ShortJournal, Bug_TheLoopSleepsAgainAfterTheLastRequestThatWaitedForRoom) {
-  const auto id = start(guest);
-  for (int k = 0; k < 100; ++k) {
-    ASSERT_EQ(write(guest, "large" + std::to_string(k), std::string(1900, 'x'), id), "OK");
-  }
-  journal.journal_bytes = 600'000;
-  EXPECT_EQ(end(guest, id), "nothing may leave");
+  ASSERT_NO_FATAL_FAILURE(end_a_transaction_that_has_no_room());
   journal.journal_bytes = 130'000;
   for (int pass = 0; pass < 3; ++pass) server.end_of_pass();
   EXPECT_EQ(take(guest), Texts{"OK"});
