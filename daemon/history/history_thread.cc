@@ -64,7 +64,6 @@ void HistoryThread::start(HistoryBeginning beginning) {
   beginning_ = beginning;
   const process::SignalsBlocked blocked;
   thread_ = std::thread([this] { run(); });
-  (void)pthread_setname_np(thread_.native_handle(), "vxs-history");
 }
 
 void HistoryThread::stop(std::int64_t patience_ms, const std::function<void()>& pump) {
@@ -146,6 +145,7 @@ void HistoryThread::wait_for_records(const Pace& pace) {
 }
 
 void HistoryThread::run() {
+  (void)pthread_setname_np(pthread_self(), "vxs-history");
   (void)::setpriority(PRIO_PROCESS, 0, kNiceness);  // of this thread
   watch_deaths();
   // A repository that cannot be written is tried again; the journal keeps what it needs meanwhile.
