@@ -24,7 +24,7 @@ find_program(VXS_CCACHE ccache)
 if(VXS_CCACHE)
   # Without these settings ccache keeps nothing that uses a precompiled header.
   set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
-    CCACHE_SLOPPINESS=pch_defines,time_macros ${VXS_CCACHE})
+    CCACHE_PCH_EXTSUM=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${VXS_CCACHE})
 endif()
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/tools/cmake)
@@ -39,8 +39,8 @@ add_subdirectory(transactions)
 add_subdirectory(daemon)
 add_subdirectory(replication)
 add_subdirectory(tools)
-vxs_runs_seldom(vxs_diagnosis vxs_history_thread vxs_migration vxs_process vxs_supervisor vxs_swap vxs_tool
-  vxs_update vxs_web)
+vxs_runs_seldom(vxenstored vxs_app vxs_config vxs_diagnosis vxs_history_thread vxs_migration vxs_process
+  vxs_supervisor vxs_supervisor_channel vxs_supervisor_client vxs_swap vxs_tool vxs_update vxs_web)
 if(VXS_SANITIZE STREQUAL "" AND NOT VXS_FUZZ)  # their runtimes are shared libraries
   include(VxsStatic)
 endif()

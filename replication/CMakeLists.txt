@@ -20,6 +20,7 @@ add_custom_command(
   DEPENDS etcd/etcd.proto VERBATIM)
 # One unit, because gRPC's headers take longer than all the rest.
 add_library(vxs_etcd STATIC etcd/client.cc ${generated})
+vxs_unite(vxs_etcd)
 target_include_directories(vxs_etcd SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(vxs_etcd PUBLIC vxs_flags PRIVATE gRPC::grpc++ protobuf::libprotobuf-lite fmt::fmt)
 

@@ -1,6 +1,7 @@
 # Preloaded under uninstrumented, packaged programs: no sanitizer may be in it.
 add_library(fakexen SHARED dom0.cc domains.cc evtchn.cc gnttab.cc limits.cc machine.cc machine_ports.cc
   paths.cc the_machine.cc xencall.cc xenctrl.cc)
+vxs_unite(fakexen)
 target_link_libraries(fakexen PRIVATE vxs_flags)
 target_compile_options(fakexen PRIVATE -fno-sanitize=all -O2)
 # Nothing of its own C++ may meet that of the program it is preloaded under.

@@ -11,13 +11,46 @@ target_compile_options(vxs_flags INTERFACE
   $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1000000>)
 target_link_libraries(vxs_flags INTERFACE fmt::fmt spdlog::spdlog)
 
-# Several files of a library are compiled as one, because most of a file's time goes into headers. So a
-# local name is there once in a library. -DCMAKE_UNITY_BUILD=OFF compiles each file by itself: less to
-# wait for after a change of one of them.
-if(NOT DEFINED CMAKE_UNITY_BUILD)
-  set(CMAKE_UNITY_BUILD ON)
-endif()
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 32)
+# vxs_unite(TARGET): up to 32 of its files are compiled as one, because most of a file's time goes into
+# headers. So a local name is there once in a target. A file with options of its own stays alone.
+# CMake's UNITY_BUILD names the files by absolute paths, with which ccache finds nothing of another checkout.
+option(VXS_UNITY "Compile several files as one. OFF: less to wait for after a change of one file" ON)
+function(vxs_unite name)
+  if(VXS_UNITY)  # at the end of the folder, when the files have their options
+    cmake_language(EVAL CODE "cmake_language(DEFER CALL vxs_write_units ${name})")
+  endif()
+endfunction()
+function(vxs_write_units name)
+  get_target_property(sources ${name} SOURCES)
+  foreach(source ${sources})
+    get_source_file_property(options ${source} COMPILE_OPTIONS)
+    get_source_file_property(skipped ${source} SKIP_UNITY_BUILD_INCLUSION)
+    if(source MATCHES "[.]cc$" AND NOT options AND NOT skipped)
+      list(APPEND united ${source})
+    endif()
+  endforeach()
+  list(LENGTH united count)
+  if(count LESS 2)
+    return()
+  endif()
+  list(REMOVE_ITEM sources ${united})
+  math(EXPR last "${count} - 1")
+  foreach(first RANGE 0 ${last} 32)
+    list(SUBLIST united ${first} 32 files)
+    set(unit ${CMAKE_CURRENT_BINARY_DIR}/${name}_${first}.cc)
+    set(text "")
+    foreach(file ${files})
+      cmake_path(ABSOLUTE_PATH file NORMALIZE)
+      set_property(SOURCE ${unit} APPEND PROPERTY OBJECT_DEPENDS ${file})  # it may have to be generated
+      string(REPLACE "${CMAKE_BINARY_DIR}/" "" file ${file})
+      string(REPLACE "${CMAKE_SOURCE_DIR}/" "" file ${file})
+      string(APPEND text "#include \"${file}\"\n")
+    endforeach()
+    file(CONFIGURE OUTPUT ${unit} CONTENT "${text}")
+    list(APPEND sources ${unit})
+  endforeach()
+  set_target_properties(${name} PROPERTIES SOURCES "${sources}")
+endfunction()
 
 # Everything, dependencies' object code included, is instrumented alike.
 if(VXS_SANITIZE STREQUAL "address")
@@ -60,11 +93,19 @@ set(CMAKE_PCH_WARN_INVALID OFF)  # a build with flags of its own parses for itse
 # libstdc++ silences false warnings about its strings by pragmas, which g++ forgets in a precompiled header.
 target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow>)
 file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/pch/empty.cc CONTENT "")
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")  # CMake's options name the header too, by a path that ccache hashes
+  set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)
+endif()
 function(vxs_precompile kind)
   add_library(vxs_pch_${kind} STATIC ${CMAKE_BINARY_DIR}/pch/empty.cc)
   target_compile_options(vxs_pch_${kind} PRIVATE ${VXS_${kind}_CODE_OPTIONS})
   target_link_libraries(vxs_pch_${kind} PRIVATE vxs_flags)
   target_precompile_headers(vxs_pch_${kind} PRIVATE <tools/cmake/precompiled.hh> ${ARGN})
+  # ccache hashes this file in the place of clang's precompiled header, which has paths and times in it.
+  # The file can be empty, because clang names each header in there as a dependency of each unit.
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    file(CONFIGURE OUTPUT CMakeFiles/vxs_pch_${kind}.dir/cmake_pch.hxx.pch.sum CONTENT "")
+  endif()
 endfunction()
 vxs_precompile(PRODUCT)
 if(VXS_TESTS)
@@ -75,6 +116,7 @@ endif()
 function(vxs_compile_as kind name)
   target_compile_options(${name} PRIVATE ${VXS_${kind}_CODE_OPTIONS})
   target_precompile_headers(${name} REUSE_FROM vxs_pch_${kind})
+  vxs_unite(${name})
 endfunction()
 # What measures the product is compiled as the product is.
 function(vxs_compile_by_folder name)
@@ -93,7 +135,7 @@ function(vxs_runs_once)
     COMPILE_OPTIONS $<IF:$<CXX_COMPILER_ID:GNU>,-Og,-O0>)
 endfunction()
 
-# vxs_runs_seldom(TARGETS…): code that no request passes. -O1 saves the compiler a quarter of its time.
+# vxs_runs_seldom(TARGETS…): code in which no request spends its time. -O1 saves the compiler a quarter.
 function(vxs_runs_seldom)
   foreach(name ${ARGN})
     target_compile_options(${name} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O1>)
