@@ -162,6 +162,10 @@ Seq Server::end_of_pass() {
   return delivery_.delivered_seq();
 }
 
+bool Server::has_more_work() const noexcept {
+  return lifecycle_.cleans_up() || delivery_.has_unreported();
+}
+
 // --- details of those steps ----------------------------------------------------
 
 void Server::carry_out_held() {

@@ -119,9 +119,7 @@ class Server {
   Seq end_of_pass();
   /// True if end_of_pass() did only a part of the work that guests caused, such as the events of a
   /// large transaction or the clean-up after many domains: the loop must not sleep.
-  [[nodiscard]] bool has_more_work() const noexcept {
-    return delivery_.has_unreported() || lifecycle_.cleans_up();
-  }
+  [[nodiscard]] bool has_more_work() const noexcept;
   /// Call it every 250 ms or so: moves bases of old transactions, tries a failing journal again,
   /// and looks for unread events. True: call move_old_bases() soon.
   bool tick();

@@ -37,11 +37,11 @@ RingInput Ring::receive(DecodeResult& frame) {
   auto reader = RingReader::look(view_, RingDirection::kRequests);
   if (!reader) return RingInput::kBadIndex;
   seen_ = reader->available();
-  frame = protocol::decode_frame(session->unhandled());
+  frame = session->next_frame();
   // Twice at most: a header, and the rest.
   while (frame.status == DecodeStatus::kNeedMore && reader->available() > 0) {
     DecodeResult announced = frame;
-    if (session->unhandled().empty()) {
+    if (!session->has_input()) {
       if (reader->available() < protocol::kHeaderSize) return RingInput::kNeedMore;
       std::array<char, protocol::kHeaderSize> header;
       reader->peek(header);
@@ -55,7 +55,7 @@ RingInput Ring::receive(DecodeResult& frame) {
       return RingInput::kNeedMore;
     }
     // What was announced may be another thing than what was taken: the guest writes when it likes.
-    frame = protocol::decode_frame(session->unhandled());
+    frame = session->next_frame();
   }
   if (frame.status == DecodeStatus::kTooLong) return RingInput::kTooLong;
   if (frame.status == DecodeStatus::kNeedMore) return RingInput::kNeedMore;
@@ -104,7 +104,7 @@ bool Ring::take_up() {
 
 bool Ring::has_input() const noexcept {
   if (session->has_input()) {
-    const auto frame = protocol::decode_frame(session->unhandled());
+    const auto frame = session->next_frame();
     if (frame.status != DecodeStatus::kNeedMore) return true;
   }
   const auto reader = RingReader::look(view_, RingDirection::kRequests);

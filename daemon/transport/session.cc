@@ -46,6 +46,16 @@ void Session::detach() {
   connection.log = nullptr;
 }
 
+bool Session::has_input() const noexcept { return slot_.in_end() != begun_; }
+
+protocol::DecodeResult Session::next_frame() const noexcept {
+  return protocol::decode_frame(slot_.input(begun_));
+}
+
+bool Session::has_request() const noexcept {
+  return has_input() && next_frame().status != protocol::DecodeStatus::kNeedMore;
+}
+
 // A reply that is safe itself may still be queued behind an event that is not.
 bool Session::is_answered() const noexcept {
   if (settled_) return true;
@@ -103,7 +113,7 @@ void Session::answer_carried_out(Server& server,
                                  const std::map<ConnectionId, store::CarriedOut>& all) {
   const auto done = all.find(slot_.connection());
   if (done == all.end() || done->second.ordinal != slot_.progress().handled + 1) return;
-  const auto frame = protocol::decode_frame(unhandled());
+  const auto frame = next_frame();
   if (frame.status != protocol::DecodeStatus::kFrame) return;
   server.answer_carried_out(*connection_, frame.header, frame.payload, done->second);
   begun_ += frame.consumed;

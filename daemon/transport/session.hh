@@ -38,9 +38,12 @@ class Session {
   void detach();
   [[nodiscard]] bool attached() const noexcept { return connection_ != nullptr; }
 
-  /// The input behind the last request that was begun.
-  [[nodiscard]] std::string_view unhandled() const noexcept { return slot_.input(begun_); }
-  [[nodiscard]] bool has_input() const noexcept { return slot_.in_end() != begun_; }
+  /// Whether there are bytes behind the last request that was begun.
+  [[nodiscard]] bool has_input() const noexcept;
+  /// What these bytes begin with. The payload is valid until the slot receives more.
+  [[nodiscard]] protocol::DecodeResult next_frame() const noexcept;
+  /// Whether next_frame() needs no more bytes: it is a whole request, or one that is too long.
+  [[nodiscard]] bool has_request() const noexcept;
   /// Whether the last request's reply may leave. The next one waits for that.
   [[nodiscard]] bool is_answered() const noexcept;
   /// If a part of a message was sent: how many bytes of it are left. Else 0.
@@ -49,7 +52,7 @@ class Session {
   /// Call it before handle() for each request of a guest. False: the request needs more
   /// preparation, so call it again in the next pass (Server::prepare()).
   [[nodiscard]] bool prepare(Server& server, const protocol::DecodeResult& frame);
-  /// Carries out the first request of unhandled() and publishes the result. Refuses the request if
+  /// Carries out the request of next_frame() and publishes the result. Refuses the request if
   /// earlier daemons died of it. A request can end its own connection: check attached() afterwards.
   void handle(Server& server, const protocol::DecodeResult& frame);
   /// Call it after Server::resume_session(). If the last process carried out a request and died

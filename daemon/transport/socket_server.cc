@@ -35,6 +35,7 @@ SocketServer::SocketServer(EventLoop& loop, Server& server, int listen_fd, Sessi
                            const Grant* grant)
     : loop_(loop),
       server_(server),
+      delivery_(server.delivery()),
       listen_fd_(listen_fd),
       sessions_(sessions),
       grant_(grant),
@@ -202,16 +203,11 @@ void SocketServer::warn(Repeated kind, std::string_view sentence) {
 
 bool SocketServer::may_read(const Client& client) const {
   return !stopping_ && !client.ended && !client.broken && !client.connection->is_closing() &&
-         has_room(client) && !has_request(client) && !client.connection->pending;
+         has_room(client) && !client.session.has_request() && !client.connection->pending;
 }
 
 bool SocketServer::has_room(const Client& client) const {
   return draining_ || client.connection->outbox.unsent() < kMaxUnsent;
-}
-
-bool SocketServer::has_request(const Client& client) {
-  return client.session.has_input() && protocol::decode_frame(client.session.unhandled()).status !=
-                                           protocol::DecodeStatus::kNeedMore;
 }
 
 std::size_t SocketServer::budget() const noexcept {
@@ -246,7 +242,7 @@ void SocketServer::receive(Client& client) {
     // After ECONNRESET the end comes next (A12).
     client.broken = !comes_later(error);
   }
-  client.pipelines = has_request(client);
+  client.pipelines = client.session.has_request();
 }
 
 void SocketServer::serve(Client& client, std::size_t budget) {
@@ -254,7 +250,7 @@ void SocketServer::serve(Client& client, std::size_t budget) {
   for (; budget > 0 && session.has_input() && client.connection->ready() && session.is_answered() &&
          has_room(client);
        --budget) {
-    const auto frame = protocol::decode_frame(session.unhandled());
+    const auto frame = session.next_frame();
     if (frame.status == protocol::DecodeStatus::kNeedMore) return;
     if (frame.status == protocol::DecodeStatus::kTooLong) {
       client.broken = true;  // A7: no reply
@@ -267,7 +263,7 @@ void SocketServer::serve(Client& client, std::size_t budget) {
 }
 
 void SocketServer::queue(Client& client) {
-  if (client.queued || stopping_ || client.broken || !has_request(client)) return;
+  if (client.queued || stopping_ || client.broken || !client.session.has_request()) return;
   // flush() queues the client when its reply is released, send() when there is room again.
   if (!client.connection->ready() || !client.session.is_answered()) return;
   if (!has_room(client)) return;
@@ -287,7 +283,7 @@ void SocketServer::serve_backlog() {
     Client& client = *backlog_.front();
     backlog_.pop_front();
     client.queued = false;
-    if (has_request(client)) {
+    if (client.session.has_request()) {
       serve(client, share);
       queue(client);
     } else if (!draining_ && may_read(client)) {
@@ -298,6 +294,12 @@ void SocketServer::serve_backlog() {
 }
 
 // --- output ------------------------------------------------------------------
+
+bool SocketServer::may_send() {
+  if (grant_ == nullptr || grant_->holds()) return true;
+  holds_back_ = true;
+  return false;
+}
 
 void SocketServer::send(Client& client) {
   const Outbox& outbox = client.connection->outbox;
@@ -343,7 +345,7 @@ void SocketServer::watch_descriptor(Client& client) {
 void SocketServer::flush() {
   closed_.clear();
   pass_left_ = kMaxBudget;
-  server_.delivery().take_dirty(dirty_);
+  delivery_.take_dirty(dirty_);
   for (Connection* connection : dirty_) {
     const auto found = clients_.find(connection);
     if (found == clients_.end()) continue;
@@ -373,7 +375,8 @@ void SocketServer::send_last(Client& client) {
 bool SocketServer::is_done(const Client& client) {
   const Connection& connection = *client.connection;
   if (client.broken || connection.is_closing()) return true;
-  return client.ended && !has_request(client) && !connection.pending && connection.outbox.empty();
+  return client.ended && !client.session.has_request() && !connection.pending &&
+         connection.outbox.empty();
 }
 
 void SocketServer::close(Client& client) {

@@ -102,17 +102,11 @@ class SocketServer {
   void serve(Client& client, std::size_t budget);
   void send(Client& client);
   /// Asked last before bytes leave, when the requests that they answer were carried out.
-  [[nodiscard]] bool may_send() {
-    if (grant_ == nullptr || grant_->holds()) return true;
-    holds_back_ = true;
-    return false;
-  }
+  [[nodiscard]] bool may_send();
   void watch_descriptor(Client& client);
   [[nodiscard]] bool may_read(const Client& client) const;
   /// For the reply to one more request.
   [[nodiscard]] bool has_room(const Client& client) const;
-  /// Asked several times for each request, when there is mostly nothing left.
-  [[nodiscard]] static bool has_request(const Client& client);
   /// Gives it a turn if there is a request that can be served.
   void queue(Client& client);
   void add_to_backlog(Client& client);
@@ -124,7 +118,8 @@ class SocketServer {
   [[nodiscard]] std::size_t budget() const noexcept;
 
   EventLoop& loop_;
-  Server& server_;
+  Server& server_;      ///< takes the requests
+  Delivery& delivery_;  ///< says who has output
   int listen_fd_;
   Sessions& sessions_;
   const Grant* grant_;

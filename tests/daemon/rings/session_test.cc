@@ -25,7 +25,7 @@ class SessionLater : public Later {
     std::copy(bytes.begin(), bytes.end(), room.begin());
     session.slot().add_input(bytes.size());
     ASSERT_TRUE(session.is_answered());
-    session.handle(server, protocol::decode_frame(session.unhandled()));
+    session.handle(server, session.next_frame());
   }
   void send() {
     session.publish(server);
