@@ -4,6 +4,7 @@
 #include <spdlog/spdlog.h>
 
 #include <deque>
+#include <set>
 #include <variant>
 
 #include "replication/app/program.hh"
@@ -12,23 +13,24 @@
 namespace vxs::replication {
 namespace {
 
-/// Says a trouble once, and when it is over.
+/// Says each cause of a trouble once, because the first may be a mere timeout, and when it is over.
 class Trouble {
  public:
   /// `since`: when it began, if `what` says that there is one.
   void say(const std::string& what, Time since) {
-    if (what.empty() && !last_.empty()) {
+    if (what.empty() && !said_.empty()) {
       spdlog::info("copying goes on, after {} s", (now() - since_) / std::chrono::seconds(1));
     }
-    if (!what.empty() && last_.empty()) {
-      since_ = since;
+    if (what.empty()) return said_.clear();
+    if (said_.empty()) since_ = since;
+    if (said_.size() < kMostCauses && said_.insert(what).second) {
       spdlog::warn("nothing is copied: {}", what);
     }
-    last_ = what;
   }
 
  private:
-  std::string last_;
+  static constexpr std::size_t kMostCauses = 8;
+  std::set<std::string> said_;
   Time since_{};
 };
 
