@@ -364,10 +364,14 @@ TEST_P(HistoryFault, Bug_AFullBudgetIsFreedHoweverSmallItIs) {
   expect_history_follows();
   const std::string packs = daemon_->history_dir() + "/objects/pack";
   fs::rename(packs, packs + ".lost");
-  for (int i = 0; i < 600; ++i) ASSERT_EQ(write_next(), "");
-  client_.reset();
-  ASSERT_EQ(daemon_->terminate(), 0);
-  restart();
+  // Two daemons fill half of the budget, so that neither has enough records for a checkpoint that
+  // would free it too early.
+  for (int life = 0; life < 2; ++life) {
+    for (int i = 0; i < 300; ++i) ASSERT_EQ(write_next(), "");
+    client_.reset();
+    ASSERT_EQ(daemon_->terminate(), 0);
+    restart();
+  }
   EXPECT_EQ(write_until_refused(1000), "ENOSPC");
   expect_writes_resume();
   expect_acknowledged_is_there();

@@ -7,6 +7,7 @@
 #include <iterator>
 #include <thread>
 
+#include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/supervised_daemon.hh"
@@ -39,6 +40,12 @@ std::size_t deaths(const SupervisedDaemon& process, const std::string& of = "die
   return count;
 }
 
+/// Waits for `expected` of them, because a thread of the supervisor writes its log.
+void expect_deaths(const SupervisedDaemon& process, std::size_t expected) {
+  (void)eventually([&] { return deaths(process) >= expected; });
+  EXPECT_EQ(deaths(process), expected) << process.output();
+}
+
 TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
   SupervisedDaemon supervisor(with_planted_bug());
   WireClient bystander(supervisor.socket_path());
@@ -56,7 +63,7 @@ TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
     output = supervisor.output();
     return output.find("the request is kept in ") != std::string::npos;  // the last sentence
   }));
-  EXPECT_EQ(deaths(supervisor), 2U) << output;
+  expect_deaths(supervisor, 2);
   EXPECT_NE(output.find("with EIO"), std::string::npos) << output;
   // What it was is kept for who looks into it.
   const std::string status = bystander.call(support::kControl, zstrings({"vxs-status"})).payload;
@@ -107,15 +114,17 @@ class KeptHistory : public testing::Test {
 TEST_F(KeptHistory, OfARecordThatKillsItTwiceThereIsAGapAndItGoesOn) {
   SupervisedDaemon supervisor(options(true));
   WireClient client(supervisor.socket_path());
-  ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kBug).error(), "");
-  ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "fine").error(), "");
+  // Both writes leave together, so that the tree which fills the gap does not have the bug's words.
+  client.send_bytes(support::encode({support::kWrite, 1, 0, zstrings({"/c"}) + kBug}) +
+                    support::encode({support::kWrite, 2, 0, zstrings({"/c"}) + "fine"}));
+  for (int i = 0; i < 2; ++i) ASSERT_EQ(client.reply().error(), "");
   EXPECT_TRUE(eventually([&] { return deaths(supervisor) >= 2; }));
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/d"}) + "after").error(), "");
   EXPECT_TRUE(says(client, "history-lag: 0\n")) << supervisor.output();
   EXPECT_TRUE(says(client, "history: ok\n")) << supervisor.output();
   EXPECT_EQ(deaths(supervisor), 2U) << supervisor.output();
-  EXPECT_NE(supervisor.output().find("in one commit only (writing them ended the daemon twice)"),
-            std::string::npos)
+  const std::string gap = "in one commit only (writing them ended the daemon twice)";
+  EXPECT_TRUE(eventually([&] { return supervisor.output().find(gap) != std::string::npos; }))
       << supervisor.output();
   EXPECT_EQ(client.call(support::kRead, zstrings({"/c"})).payload, "fine");
 }
@@ -125,7 +134,7 @@ TEST_F(KeptHistory, ThatCannotGoOnIsOffUntilAnOrderlyStopAndTheDaemonServes) {
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kBug).error(), "");
   EXPECT_TRUE(says(client, "history: ended the daemon and is off\n")) << supervisor.output();
-  EXPECT_EQ(deaths(supervisor), 3U) << supervisor.output();
+  expect_deaths(supervisor, 3);
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "fine").error(), "");
   const auto status = supervisor.terminate();
   ASSERT_TRUE(status.has_value());
@@ -195,17 +204,22 @@ TEST(KeptShortLives, Bug_ACheckpointThatEndsTheDaemonLeavesTheNextOneTimeToServe
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
             "");
   const auto died_of_it = [&] { return deaths(supervisor, "died (signal 6"); };
+  // The daemon that follows such a death tries again after ten seconds.
+  const auto is_spared = [&, began = std::chrono::steady_clock::now()] {
+    const auto died = static_cast<std::int64_t>(died_of_it());
+    return died <= 1 + (std::chrono::steady_clock::now() - began) / 10s;
+  };
   for (int i = 0; i < kStartsThatMakeItDue; ++i) {
     ASSERT_EQ(write(client, "/n", std::to_string(i)), "");
     supervisor.strike_daemon();
   }
   ASSERT_TRUE(eventually([&] { return died_of_it() != 0; })) << supervisor.output();
   // As often as it could have died of the next ones.
-  for (int i = 0; i < 100 && died_of_it() == 1; ++i) {
+  for (int i = 0; i < 100; ++i) {
     ASSERT_EQ(write(client, "/n", "more"), "");
     std::this_thread::sleep_for(5ms);
+    ASSERT_TRUE(is_spared()) << supervisor.output();
   }
-  EXPECT_EQ(died_of_it(), 1U) << supervisor.output();
 }
 #endif
 

@@ -280,7 +280,8 @@ TEST_P(Kept, ManyRestartsLeakNothing) {
   ASSERT_EQ(read(one, "/a"), "30");
   EXPECT_TRUE(eventually([&] { return descriptors(supervised_.pid()) <= of_supervisor; }));
   // Its history may have files open at the moment; a leak would be one for each restart.
-  EXPECT_LE(descriptors(supervised_.daemon()), of_daemon + 10);
+  EXPECT_TRUE(eventually([&] { return descriptors(supervised_.daemon()) <= of_daemon + 10; }))
+      << descriptors(supervised_.daemon()) << " after " << of_daemon;
 }
 
 TEST_P(Kept, TheSupervisorEndsWithItsDaemonWhenItIsToldTo) {

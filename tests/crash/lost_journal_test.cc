@@ -12,6 +12,7 @@
 
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/patience.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -28,7 +29,6 @@ using support::WireClient;
 using support::write;
 using support::zstrings;
 using testing::ElementsAre;
-using testing::HasSubstr;
 
 class LostJournal : public testing::Test {
  protected:
@@ -95,10 +95,13 @@ TEST_F(LostJournal, Bug_WhoRunsKeepsWhatItOwnsAndTheOthersAreBuried) {
     WireClient dom0(daemon_.socket_path());
     EXPECT_EQ(read(dom0, "/local/domain/6/device"), "ENOENT");
     EXPECT_EQ(read(dom0, "/local/domain/7/device"), "ENOENT");
+    // The log is awaited before the next start, because a kill loses the lines that are queued.
+    for (const char* const words : {"does not know, as after the loss of the journal: 1.",
+                                    "removed 2 nodes of domain 6", "removed 2 nodes of domain 7"}) {
+      const auto is_said = [&] { return daemon_.output().find(words) != std::string::npos; };
+      ASSERT_TRUE(support::eventually(is_said)) << words;
+    }
   }
-  EXPECT_THAT(daemon_.output(), HasSubstr("does not know, as after the loss of the journal: 1."));
-  EXPECT_THAT(daemon_.output(), HasSubstr("removed 2 nodes of domain 6"));
-  EXPECT_THAT(daemon_.output(), HasSubstr("removed 2 nodes of domain 7"));
   machine_.destroy(5);
   EXPECT_TRUE(machine_.gone(5));
   WireClient dom0(daemon_.socket_path());

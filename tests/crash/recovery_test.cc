@@ -87,6 +87,11 @@ class Recovery : public testing::TestWithParam<Kind> {
     return dump_store(one);
   }
   std::string said_since(std::size_t mark) { return daemon_.output().substr(mark); }
+  // Waits, because a thread of its own writes the log.
+  void expect_said_since(std::size_t mark, const std::string& words) {
+    const auto is_said = [&] { return said_since(mark).find(words) != std::string::npos; };
+    EXPECT_TRUE(support::eventually(is_said)) << words << " is not in:\n" << said_since(mark);
+  }
 
   // Some of everything: values, orders, removals, permissions, a merge, a conflict, special nodes.
   void fill(const std::string& below) {
@@ -163,6 +168,7 @@ TEST_P(Recovery, AfterKill9_SameTreeAndGenerations) {
 }
 
 TEST_P(Recovery, AfterCleanStop_SameTreeAndGenerations) {
+  catch_up();  // so that main has a head, even if the stop gives up waiting for history
   fill("/a");
   const auto before = dump();
   stop_cleanly();
@@ -180,14 +186,18 @@ TEST_P(Recovery, AfterCleanStop_WhatWasDoneWasAnswered) {
     auto one = client();
     one.send({.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + "v"});
     std::this_thread::sleep_for(std::chrono::microseconds(300 * i));
+    const auto began = std::chrono::steady_clock::now();
     stop_cleanly();
+    // A stop waits for the disk twice, for two seconds each, and then leaves without an answer.
+    const bool gave_up = std::chrono::steady_clock::now() - began >= std::chrono::seconds(4);
     bool answered = false;
     try {
       answered = one.receive().has_value();
     } catch (const support::WireError&) {  // closed without a word
     }
     daemon_.restart();
-    EXPECT_EQ(dump().contains(path), answered) << path;
+    const bool kept = dump().contains(path);
+    EXPECT_TRUE(kept == answered || (kept && gave_up)) << path << (kept ? " is kept" : " is lost");
   }
 }
 
@@ -237,7 +247,7 @@ TEST_P(Recovery, AfterLossOfHistory_TheJournalHasNotEverything_NewRootAndSaysWha
   EXPECT_EQ(difference(before, dump()), "");
   expect_it_goes_on(highest_generation(before));
   EXPECT_EQ(git(daemon_.history_dir(), "rev-list --max-parents=0 --count main").out, "1\n");
-  EXPECT_NE(said_since(mark).find("history: Seq 1 to "), std::string::npos) << said_since(mark);
+  expect_said_since(mark, "history: Seq 1 to ");
 }
 
 TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAllEarlier) {
@@ -256,7 +266,7 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAl
       EXPECT_GT(node.generation, highest_generation(before)) << path;
     }
   }
-  EXPECT_NE(said_since(mark).find("newest commit"), std::string::npos) << said_since(mark);
+  expect_said_since(mark, "newest commit");
   expect_it_goes_on(highest_generation(after));
   expect_still_on_main(head);
   // Numbers were left out, no records lost: the commit says so.
@@ -382,9 +392,8 @@ TEST_P(Recovery, DamagedMiddleOfTheJournal_ServesReadsRefusesWritesTouchesNothin
     EXPECT_EQ(one.call(support::kTransactionEnd, zstrings({"T"}), id).error(), "EIO");
     EXPECT_EQ(difference(after, dump_store(one)), "");
     EXPECT_EQ(status_value(one, "journal"), "failing");
-    EXPECT_NE(said_since(mark).find("error"), std::string::npos);
-    EXPECT_NE(said_since(mark).find(segment.filename().string()), std::string::npos)
-        << said_since(mark);
+    expect_said_since(mark, "error");
+    expect_said_since(mark, segment.filename().string());
   }
   std::this_thread::sleep_for(std::chrono::milliseconds(600));  // housekeeping has run twice
   stop_cleanly();
@@ -404,11 +413,7 @@ TEST_P(Recovery, DamagedJournal_SaysWhatAStartWithoutItWouldHave) {
     daemon_.options().args.insert(daemon_.options().args.end(), more.begin(), more.end());
     const auto mark = daemon_.output().size();
     daemon_.restart();
-    // It is written by a thread of its own.
-    const auto is_said = [&] {
-      return said_since(mark).find("start again: " + sentence) != std::string::npos;
-    };
-    EXPECT_TRUE(support::eventually(is_said)) << said_since(mark);
+    expect_said_since(mark, "start again: " + sentence);
   };
   says({}, "the state then comes from the history");
   says({"--after-reboot", "empty"},
@@ -435,8 +440,7 @@ TEST_P(Recovery, DamagedNewestCheckpoint_TheOlderOneAndTheSegments) {
   const auto mark = daemon_.output().size();
   daemon_.restart();
   EXPECT_EQ(difference(before, dump()), "");
-  EXPECT_NE(said_since(mark).find(checkpoints.back().filename().string()), std::string::npos)
-      << said_since(mark);
+  expect_said_since(mark, checkpoints.back().filename().string());
   expect_it_goes_on(highest_generation(before));
 }
 

@@ -14,6 +14,7 @@
 #include "tests/crash/store_dump.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
+#include "tests/support/patience.hh"
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 
@@ -90,7 +91,6 @@ class Stage {
 
   /// At rest: history has everything, and nobody has anything to do.
   Sample look() {
-    Sample sample;
     for (int i = 0; i < 3000; ++i) {
       WireClient asking(process_.socket_path());
       if (status_number(asking, "history-lag") == 0 &&
@@ -100,6 +100,11 @@ class Stage {
       std::this_thread::sleep_for(10ms);
     }
     std::this_thread::sleep_for(600ms);  // its housekeeping
+    return look_now();
+  }
+
+  [[nodiscard]] Sample look_now() const {
+    Sample sample;
     const auto supervisor = held_by(process_.pid());
     const auto daemon_held = held_by(process_.daemon());
     if (!supervisor || !daemon_held) throw std::runtime_error("a process is missing");
@@ -144,20 +149,20 @@ void print(unsigned restarts, const Sample& sample) {
   (void)std::fflush(stdout);
 }
 
-bool grew(const char* who, const Held& first, const Held& last, const Held& slack) {
-  bool any = false;
+/// A line for each thing of which there is too much.
+std::string growth(const char* who, const Held& first, const Held& last, const Held& slack) {
+  std::string lines;
   const auto compare = [&](const char* what, std::int64_t Held::*member) {
     if (last.*member <= first.*member + slack.*member) return;
-    any = true;
-    std::printf("GREW: %s of the %s from %lld to %lld, %lld more were allowed\n", what, who,
-                static_cast<long long>(first.*member), static_cast<long long>(last.*member),
-                static_cast<long long>(slack.*member));
+    lines += std::string("GREW: ") + what + " of the " + who + " from " +
+             std::to_string(first.*member) + " to " + std::to_string(last.*member) + ", " +
+             std::to_string(slack.*member) + " more were allowed\n";
   };
   compare("descriptors", &Held::descriptors);
   compare("mappings", &Held::mappings);
   compare("KB resident", &Held::resident_kb);
   compare("KB of its own", &Held::proportional_kb);
-  return any;
+  return lines;
 }
 
 int compare(Stage& stage, const Options& options) {
@@ -172,8 +177,16 @@ int compare(Stage& stage, const Options& options) {
     last = stage.look();
     print(kWarmUp + i, last);
   }
-  bool any = grew("supervisor", first.supervisor, last.supervisor, kSupervisorSlack);
-  any |= grew("daemon", first.daemon, last.daemon, kDaemonSlack);
+  // A leak stays. The client that asked last and the packs that history joins are let go of, which
+  // takes a busy machine a while.
+  std::string grown;
+  bool any = !eventually([&] {
+    last = stage.look_now();
+    grown = growth("supervisor", first.supervisor, last.supervisor, kSupervisorSlack) +
+            growth("daemon", first.daemon, last.daemon, kDaemonSlack);
+    return grown.empty();
+  });
+  std::printf("%s", grown.c_str());
   if (last.session_area_kb > first.session_area_kb + kSessionAreaSlackKb) {
     any = true;
     std::printf("GREW: the session area\n");

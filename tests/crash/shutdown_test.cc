@@ -20,7 +20,9 @@ namespace {
 TEST(Shutdown, Bug_WhatHappensWhileHistoryIsPumpedIsFlushed) {
   constexpr std::uint32_t kGuests = 60;
   FakeMachine machine;
-  VxenstoredProcess daemon({.args = {"--durability", "disk"}, .machine = machine.dir()});
+  const TempDir journal("/dev/shm");  // because a stop waits only two seconds for a slow disk
+  VxenstoredProcess daemon({.args = {"--durability", "disk", "--journal-dir", journal.path()},
+                            .machine = machine.dir()});
   {
     WireClient dom0(daemon.socket_path());
     for (std::uint32_t domid = 1; domid <= kGuests; ++domid) {

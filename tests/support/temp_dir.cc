@@ -23,7 +23,8 @@ void remove_in_use(const std::string& directory) {
   std::error_code error;
   do {
     std::filesystem::remove_all(directory, error);
-  } while (error == std::errc::directory_not_empty);
+  } while (error == std::errc::directory_not_empty ||
+           error == std::errc::no_such_file_or_directory);
   if (error) throw std::filesystem::filesystem_error("cannot remove", directory, error);
 }
 

@@ -16,6 +16,7 @@ class Clock {
   }
   // In this thread it is `time` from now on, until it is told again; nothing: the machine's.
   static void tell(std::optional<time_point> time) { told_ = time; }
+  [[nodiscard]] static bool is_told() { return told_.has_value(); }
 
  private:
   inline static thread_local std::optional<time_point> told_;

@@ -109,8 +109,11 @@ bool write_at(pid_t pid, const std::string& program, const std::vector<std::uint
   const int memory = open(("/proc/" + std::to_string(pid) + "/mem").c_str(), O_RDWR | O_CLOEXEC);
   bool written = base != 0 && memory >= 0;
   for (const std::uint64_t place : places) {
-    written = written && pwrite(memory, what, kSize, static_cast<off_t>(base + place)) ==
-                             static_cast<ssize_t>(kSize);
+    if (!written) break;
+    const ssize_t size = pwrite(memory, what, kSize, static_cast<off_t>(base + place));
+    // A process that runs may have died at an earlier place already, and has no memory then.
+    if (size == 0 && place != places.front()) break;
+    written = size == static_cast<ssize_t>(kSize);
   }
   if (memory >= 0) close(memory);
   return written;

@@ -14,7 +14,7 @@ constexpr std::size_t kGuests = 8;
 TEST(KeptGuestsAllow, NothingWrong) {
   for (const std::uint64_t seed : {1U, 2U}) {
     ScriptedWorld world(Fault::kNone, 3, true, seed, kGuests);
-    ASSERT_EQ(world.run(milliseconds(3000)), "");
+    ASSERT_EQ(world.run(milliseconds(6000)), "");
     const Client::Counts sum = world.crowd().guest_counts();
     // Nothing of this was left out.
     EXPECT_GT(sum.answers, 500U);

@@ -71,6 +71,10 @@ std::vector<PointStep> steps_for(const Options& options) {
     steps.push_back({.point = point, .by_update = only_by_update});
     if (point.when == When::kStart) steps.push_back({.point = point, .by_update = true});
   }
+  // The points of a checkpoint follow a live update, which has just written one, so that none is
+  // due that would meet the point first, or that a kill would have left half.
+  std::ranges::stable_partition(
+      steps, [](const PointStep& step) { return step.point.when != When::kCheckpoint; });
   // Whoever finds half a checkpoint writes none for ten seconds, so no other one may follow.
   std::ranges::stable_partition(
       steps, [](const PointStep& step) { return step.point.name != "checkpoint-written"; });

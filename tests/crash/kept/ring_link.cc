@@ -10,6 +10,7 @@
 #include <thread>
 #include <utility>
 
+#include "tests/crash/kept/clock.hh"
 #include "tests/crash/kept/conversation.hh"
 
 namespace vxs::test::kept {
@@ -42,18 +43,30 @@ class EventFd {
   int fd_;
 };
 
-// The guest's interrupts as descriptors: a thread waits for the events of its domain.
+// The guest's interrupts as descriptors: a thread waits for the events of its domain. Where a test
+// tells the time there is no thread, because that time would go on while the thread does not run.
 class Interrupts {
  public:
-  Interrupts(fakexen::Machine& machine, std::uint32_t domid)
-      : machine_(machine), domid_(domid), thread_([this] { run(); }) {}
+  Interrupts(fakexen::Machine& machine, std::uint32_t domid) : machine_(machine), domid_(domid) {
+    if (!Clock::is_told()) thread_ = std::thread([this] { run(); });
+  }
   ~Interrupts() {
+    if (!thread_.joinable()) return;
     stop_ = true;
     machine_.nudge(domid_);
     thread_.join();
   }
   Interrupts(const Interrupts&) = delete;
   Interrupts& operator=(const Interrupts&) = delete;
+
+  // Takes the events that came, unless the thread does.
+  void look() const {
+    if (thread_.joinable()) return;
+    const std::uint32_t rung = machine_.doorbell(domid_);
+    if (std::exchange(looked_at_, rung) == rung) return;
+    readable.set();
+    writable.set();
+  }
 
   // Each event sets both.
   EventFd readable, writable;
@@ -79,6 +92,7 @@ class Interrupts {
 
   fakexen::Machine& machine_;
   std::uint32_t domid_;
+  mutable std::optional<std::uint32_t> looked_at_;
   std::atomic<bool> stop_ = false;
   std::thread thread_;
 };
@@ -90,8 +104,14 @@ class RingLink : public Link {
     interrupts_.emplace(machine, guest.domid());
   }
 
-  [[nodiscard]] int fd() const override { return interrupts_->readable.fd(); }
-  [[nodiscard]] pollfd room() const override { return {interrupts_->writable.fd(), POLLIN, 0}; }
+  [[nodiscard]] int fd() const override {
+    interrupts_->look();
+    return interrupts_->readable.fd();
+  }
+  [[nodiscard]] pollfd room() const override {
+    interrupts_->look();
+    return {interrupts_->writable.fd(), POLLIN, 0};
+  }
   [[nodiscard]] std::uint32_t domid() const override { return guest_.domid(); }
 
   long send(std::string_view bytes) override {
