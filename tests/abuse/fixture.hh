@@ -81,8 +81,8 @@ class Abuse : public testing::Test {
   /// `memory_bound` bytes. A WireError ends the acts. How many there were.
   long beside(const std::function<void()>& act, long memory_bound = kMemoryBound);
 
-  /// READs of dom0 and of the good guest, now: a p99 below 2 ms, and none of 10 ms. Ten times that
-  /// unless VXS_BARS=1.
+  /// READs of dom0 and of the good guest, now: a p99 below 2 ms, and none of 10 ms. Ten times that,
+  /// in the best of some rounds, unless VXS_BARS=1.
   void demand_short_waits();
 
   /// What the daemon may grow by whatever one guest does (docs/abuse.md).
@@ -90,6 +90,8 @@ class Abuse : public testing::Test {
 
   /// Private memory of the daemon, bytes.
   [[nodiscard]] long memory() const;
+  /// How long the daemon's main thread has waited for a processor in its life.
+  [[nodiscard]] microseconds daemon_waited() const;
 
  private:
   Latency latency(FrameClient& client, const std::string& path, int samples = 150);

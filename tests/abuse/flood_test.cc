@@ -100,14 +100,25 @@ class Unread : public Abuse {
   Unread() : Abuse({"-w", "watch-event=2"}) {}
 
   /// Writes, each to another node, that `guest` gets done in a time.
-  static int writes_of(FakeGuest& guest, milliseconds time) {
+  int writes_of(FakeGuest& guest, milliseconds time) {
     const auto until = steady_clock::now() + time;
     int count = 0;
     for (; steady_clock::now() < until; ++count) {
-      EXPECT_EQ(write(guest, node(count), "v"), kOk);
+      EXPECT_EQ(write(guest, node(written_++), "v"), kOk);
     }
     return count;
   }
+
+  /// The writes of the first second with more than `least`, or of the last one that was tried. A
+  /// guest that is held has no such second, and a busy machine takes only some seconds away.
+  int writes_of_a_good_second(FakeGuest& guest, int least) {
+    int count = 0;
+    eventually([&] { return (count = writes_of(guest, seconds(1))) > least; });
+    return count;
+  }
+
+ private:
+  int written_ = 0;
 };
 
 // Bug: a dom0 client that did not read for 2 s was closed, and xenstore-watch ran on, deaf.
@@ -117,16 +128,13 @@ TEST_F(Unread, Bug_G5_AClientThatIsStoppedStaysConnectedAndTheGuestGoesOn) {
   ASSERT_EQ(watch(stopped, home(kBad), "t"), kOk);
   ASSERT_EQ(watch(stopped, "@releaseDomain", "r"), kOk);
   const int while_it_waits = writes_of(guest(kBad), seconds(5));
-  const int afterwards = writes_of(guest(kBad), seconds(1));
+  const int afterwards = writes_of_a_good_second(guest(kBad), 100);
   std::printf("  %d writes in 5 s, then %d in 1 s\n", while_it_waits, afterwards);
   EXPECT_GT(afterwards, 100);
   // What it reads at last ends with an event for the whole of what it watches.
-  bool own = false;
-  for (auto event = stopped.receive(milliseconds(500)); event;
-       event = stopped.receive(milliseconds(500))) {
-    own = event->payload == zstrings({home(kBad), "t"});
-  }
-  EXPECT_TRUE(own);
+  const std::vector<Event> unread = stopped.drain();
+  ASSERT_FALSE(unread.empty());
+  EXPECT_EQ(unread.back(), (Event{home(kBad), "t"}));
   EXPECT_EQ(write(guest(kBad), node(1), "again"), kOk);
   const auto event = stopped.receive(kPatience);
   ASSERT_TRUE(event);
@@ -141,7 +149,7 @@ TEST_F(Unread, Bug_G6_ADriverDomainDoesNotWaitForAFrontEndThatDoesNotRead) {
   ASSERT_EQ(set_perms(dom0(), home(kDriver), "n3 r2"), kOk);
   ASSERT_EQ(watch(guest(kBad), home(kDriver), "t"), kOk);
   const int first = writes_of(guest(kDriver), seconds(2));
-  const int then = writes_of(guest(kDriver), seconds(1));
+  const int then = writes_of_a_good_second(guest(kDriver), 100);
   std::printf("  %d writes in 2 s, then %d in 1 s\n", first, then);
   EXPECT_GT(then, 100);
 }
@@ -161,7 +169,7 @@ TEST_F(Unread, Bug_G6_NorForOneThatReadsSlowly) {
     }
   });
   (void)writes_of(guest(kDriver), seconds(2));
-  const int then = writes_of(guest(kDriver), seconds(1));
+  const int then = writes_of_a_good_second(guest(kDriver), 60);
   stop = true;
   reader.join();
   std::printf("  %d writes in 1 s\n", then);

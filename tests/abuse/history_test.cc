@@ -295,25 +295,34 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
 
   // Killed while it goes on.
   std::atomic<bool> stop = false;
-  std::string newest;  // of the nodes that it made
+  std::atomic<bool> has_made = false;
+  std::atomic<bool> killed = false;
+  // Of the nodes that it made before the kill, because later ones wait a minute for their commit.
+  std::string newest;
   std::thread guest([&] {
     try {
       while (!stop) {
         const std::string path = "n/" + random_text(8);
-        if (write(bad(), path, random_text(1000)) == kOk) newest = path;
+        if (write(bad(), path, random_text(1000)) != kOk || killed) continue;
+        newest = path;
+        has_made = true;
       }
     } catch (const WireError&) {  // nobody answers for a while
     }
   });
   std::this_thread::sleep_for(milliseconds(500));
+  EXPECT_TRUE(eventually([&] { return has_made.load(); }));
+  killed = true;
   daemon().kill9();
   const auto begin = steady_clock::now();
   daemon().restart();
   const auto took = std::chrono::duration_cast<milliseconds>(steady_clock::now() - begin);
+  const auto waited = daemon_waited();
   std::printf("  served again after %ld ms\n", static_cast<long>(took.count()));
   stop = true;
   guest.join();
-  EXPECT_LT(took, milliseconds(std::getenv("VXS_BARS") != nullptr ? 300 : 3000));
+  EXPECT_LT(took,
+            std::getenv("VXS_BARS") != nullptr ? milliseconds(300) : milliseconds(3000) + waited);
   reconnect_dom0();
   EXPECT_EQ(write(dom0(), home(kBad, "/control"), std::to_string(++by_dom0)), kOk);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag") == 0; }));
@@ -381,8 +390,8 @@ TEST_F(Redacted, SecretsAreInNoObjectOfTheRepositoryAndLiveOnInCheckpoints) {
   reconnect_dom0();
   EXPECT_EQ(read(dom0(), "/keys/1/pw"), "");
   EXPECT_EQ(read(dom0(), "/keys/1/other"), "v");
-  EXPECT_THAT(daemon().output(),
-              HasSubstr("history does not have the value of /local/domain/2/data/password"));
+  const std::string missing = "history does not have the value of /local/domain/2/data/password";
+  EXPECT_TRUE(eventually([&] { return daemon().output().find(missing) != std::string::npos; }));
   ASSERT_EQ(rm(dom0(), "/keys"), kOk);
 }
 

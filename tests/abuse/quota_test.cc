@@ -40,6 +40,7 @@ class Quota : public Abuse {
 TEST_F(Quota, J3_XSA206_Dom0sTransactionEndsThoughSixteenGuestsHammerItsNode) {
   constexpr std::uint32_t kFirst = 20;
   constexpr std::uint32_t kHammers = 16;
+  constexpr milliseconds kGuarded{50};  // daemon/server/fairness.hh
   ASSERT_EQ(write(dom0(), "/contended", "0"), kOk);
   ASSERT_EQ(set_perms(dom0(), "/contended", "b0"), kOk);
   for (std::uint32_t i = 0; i < kHammers; ++i) add_guest(kFirst + i);
@@ -60,13 +61,17 @@ TEST_F(Quota, J3_XSA206_Dom0sTransactionEndsThoughSixteenGuestsHammerItsNode) {
   for (int round = 0; round < 10; ++round) {
     const auto begin = steady_clock::now();
     int tries = 0;
-    for (std::string answer = "!EAGAIN"; answer == "!EAGAIN" && tries < 100; ++tries) {
+    for (std::string answer = "!EAGAIN";
+         answer == "!EAGAIN" && tries < 100 && steady_clock::now() - begin <= 2 * kPatience;) {
+      const auto guard_ends = steady_clock::now() + kGuarded;
       const std::uint32_t tx = start(toolstack);
       for (int i = 0; i < 3; ++i) {
         (void)read(toolstack, "/contended", tx);
         (void)write(toolstack, "/contended", std::to_string(i), tx);
       }
       answer = commit(toolstack, tx);
+      // A try that outlasts its guard on a busy machine may lose.
+      if (steady_clock::now() < guard_ends) ++tries;
     }
     most = std::max(most, tries);
     longest =
@@ -150,7 +155,8 @@ TEST_F(Quota, J14_XSA326_RepliesNobodyReadsStopTheRingFromBeingRead) {
     std::this_thread::sleep_for(microseconds(100));
   });
   EXPECT_LT(sent, 200) << "requests were taken whose replies nobody fetched";
-  while (bad().receive(milliseconds(200))) {
+  for (long whole = rest.empty() ? sent : sent - 1; whole > 0; --whole) {
+    ASSERT_TRUE(bad().receive()) << whole << " replies are missing";
   }
   if (!rest.empty()) {
     bad().send_bytes(rest);

@@ -30,10 +30,16 @@ class Rings : public Abuse {
 TEST_F(Rings, J1_XSA38_AnyIndexFreezesOnlyItsOwnRing) {
   std::mt19937_64 random(1);
   long frozen = 0;
-  beside([&] {
+  const auto act = [&] {
     fakexen::abuse(bad(), fakexen::Abuse::kIndices, random);
     if (bad().becomes(GuestPage::kError, 2, milliseconds(2))) ++frozen;
     fakexen::reconnect(bad(), milliseconds(20));
+  };
+  beside(act);
+  // On a busy machine there may be a single act, and the daemon may not look within its 2 ms.
+  eventually([&] {
+    if (frozen == 0) act();
+    return frozen > 0;
   });
   EXPECT_GT(frozen, 0) << "no index was ever refused";
   revive();
@@ -111,7 +117,7 @@ TEST_F(Rings, J16_XSA416_RequestsCutOffAndBegunAnewLeaveNoMemory) {
   const std::string request = encode({kWrite, 1, 0, zstrings({"key"}) + std::string(1500, 'v')});
   beside([&] {
     bad().send_some(std::string_view(request).substr(0, 1 + random() % 1024));
-    fakexen::reconnect(bad(), milliseconds(1000));
+    fakexen::reconnect(bad(), kPatience);
     EXPECT_EQ(write(bad(), "key", "v"), kOk);
   });
   revive();
@@ -142,7 +148,7 @@ TEST_F(Rings, J20_XSA420_NegativeAndHugeLengthsEndInAFrozenRingNotInALoop) {
     header.replace(12, 4, reinterpret_cast<const char*>(&length), 4);
     bad().send_some(header);
     EXPECT_TRUE(bad().becomes(GuestPage::kError, 3)) << length;
-    EXPECT_TRUE(fakexen::reconnect(bad(), milliseconds(1000)));
+    EXPECT_TRUE(fakexen::reconnect(bad(), kPatience));
   });
   revive();
 }

@@ -80,7 +80,8 @@ void Generator::serve(Client& client, LoadResult& result, Clock::time_point stop
       result.latencies_ns.push_back(latency_ns(now - client.began));
       client.in_operation = false;
     }
-    if (!advance(client, result, now, now < stop)) --active_;
+    const bool may_begin = now < stop || result.operations < kFewestOperations;
+    if (!advance(client, result, now, may_begin)) --active_;
   }
 }
 

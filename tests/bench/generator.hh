@@ -12,6 +12,10 @@
 
 namespace vxs::bench {
 
+// A busy machine can take all of a short run's time away. What the daemon does besides requests
+// would then count as the cost of one or two operations.
+inline constexpr std::uint64_t kFewestOperations = 100;
+
 struct LoadResult {
   std::uint64_t operations = 0;
   std::uint64_t requests = 0;
@@ -28,11 +32,10 @@ class Generator {
   Generator(const Generator&) = delete;
   Generator& operator=(const Generator&) = delete;
 
-  // Runs every script until `duration` has passed or all are at their end. No
-  // operation begins after that moment and all that began are finished, so the
-  // CPU time used belongs to exactly the operations counted. When operations
-  // are still unfinished `grace` later, throws BenchError. May be called again
-  // (first for the warm-up).
+  // Runs every script until `duration` has passed and kFewestOperations are done, or all are at
+  // their end. No operation begins after that moment and all that began are finished, so the CPU
+  // time used belongs to exactly the operations counted. When operations are still unfinished
+  // `grace` later, throws BenchError. May be called again (first for the warm-up).
   LoadResult run(std::chrono::nanoseconds duration,
                  std::chrono::nanoseconds grace = std::chrono::seconds(60));
 

@@ -14,8 +14,8 @@ struct Outcome {
   std::exception_ptr failure;
 };
 
-void run_one(RingClient& client, Clock::time_point stop, LoadResult& load) {
-  for (Clock::time_point began = Clock::now(); began < stop;) {
+void run_one(RingClient& client, Clock::time_point stop, std::uint64_t fewest, LoadResult& load) {
+  for (Clock::time_point began = Clock::now(); began < stop || load.operations < fewest;) {
     Step step = Step::kContinue;
     while (step != Step::kDone) {
       if (!client.script->next_request(client.connection.output())) return;
@@ -50,7 +50,7 @@ LoadResult run_rings(std::vector<RingClient>& clients, std::chrono::nanoseconds 
     for (std::size_t i = 0; i < clients.size(); ++i) {
       threads.emplace_back([&, i] {
         try {
-          run_one(clients[i], stop, outcomes[i].load);
+          run_one(clients[i], stop, kFewestOperations / clients.size(), outcomes[i].load);
         } catch (...) {
           outcomes[i].failure = std::current_exception();
         }

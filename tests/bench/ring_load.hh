@@ -16,8 +16,8 @@ struct RingClient {
   std::unique_ptr<Script> script;
 };
 
-// Runs every script until `duration` has passed; what began by then is finished. Throws BenchError
-// when one of them does.
+// Runs every script until `duration` has passed and it has done its part of kFewestOperations; what
+// began by then is finished. Throws BenchError when one of them does.
 [[nodiscard]] LoadResult run_rings(std::vector<RingClient>& clients,
                                    std::chrono::nanoseconds duration);
 

@@ -1,6 +1,7 @@
 // Large directories and deep paths are unremarkable.
 #include <algorithm>
 #include <cstdio>
+#include <fstream>
 
 #include "tests/conformance/fixture.hh"
 #include "tests/support/supervised_daemon.hh"
@@ -39,6 +40,19 @@ class Large : public Conformance {
     });
   }
 
+  /// Seconds that the daemon's main thread works for create(). A busy machine does not add to them.
+  static double cost_to_create(Client& client, const std::string& parent, std::uint32_t first,
+                               std::uint32_t count) {
+    const auto worked = [file = "/proc/" + std::to_string(daemon_pid()) + "/schedstat"] {
+      double nanoseconds = 0;
+      std::ifstream(file) >> nanoseconds;
+      return nanoseconds / 1e9;
+    };
+    const double before = worked();
+    create(client, parent, first, count);
+    return worked() - before;
+  }
+
   /// The list by DIRECTORY_PART; how many requests it took in `requests`.
   static std::string list_all(Client& client, const std::string& path, int& requests,
                               std::uint32_t tx = 0) {
@@ -61,9 +75,9 @@ class Large : public Conformance {
 
 TEST_F(Large, B5_B6_AHundredThousandChildren) {
   Client client = connect();
-  const double few = create(client, at("/few"), 0, 2000);
+  const double few = cost_to_create(client, at("/few"), 0, 2000);
   const double first = create(client, at("/many"), 0, kChildren - 2000);
-  const double last = create(client, at("/many"), kChildren - 2000, 2000);
+  const double last = cost_to_create(client, at("/many"), kChildren - 2000, 2000);
   std::printf("%.1f us per child at first, %.1f us behind %u\n", few / 2000 * 1e6,
               last / 2000 * 1e6, kChildren);
   EXPECT_LT(last, 20 * few + 0.5) << "cost of one more child grows with their number";

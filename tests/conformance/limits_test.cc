@@ -345,6 +345,7 @@ TEST_F(DescriptorLimit, AcceptBacksOffWithoutDescriptorsAndRecovers) {
   const long before = cpu_ticks(daemon.pid());
   std::this_thread::sleep_for(milliseconds(500));
   EXPECT_LE(cpu_ticks(daemon.pid()) - before, 20) << "it waits and does not spin";
+  EXPECT_TRUE(eventually([&] { return shortages_logged() > 0; }));
   EXPECT_EQ(shortages_logged(), 1);
   EXPECT_EQ(clients[0].read("/a"), "v");
 
@@ -394,7 +395,7 @@ class NoRoom : public testing::TestWithParam<Room> {
   std::size_t take_answered() {
     std::size_t answered = 0;
     while (answered < clients.size() &&
-           clients[answered].receive(milliseconds(answered == 0 ? 10'000 : 500))) {
+           clients[answered].receive(answered <= kServedAtLeast ? kPatience : milliseconds(500))) {
       ++answered;
     }
     return answered;
@@ -406,6 +407,7 @@ class NoRoom : public testing::TestWithParam<Room> {
     return count;
   }
 
+  static constexpr std::size_t kServedAtLeast = 10;
   VxenstoredProcess daemon{{.parent_dir = "/dev/shm", .wrapper = below_supervisor()}};
   std::deque<Client> clients;
 };
@@ -414,7 +416,7 @@ class NoRoom : public testing::TestWithParam<Room> {
 TEST_P(NoRoom, Bug_ClientsWaitAndAreServedWhenOthersAreGone) {
   for (std::size_t i = 0; i < GetParam().clients; ++i) connect_more();
   const std::size_t served = take_answered();
-  ASSERT_GT(served, 10U);
+  ASSERT_GT(served, kServedAtLeast);
   ASSERT_LT(served, GetParam().clients) << "there was room for all";
   for (std::size_t i = served; i < clients.size(); ++i) {
     ASSERT_FALSE(clients[i].closed_by_peer(milliseconds(0))) << i << " of " << clients.size();

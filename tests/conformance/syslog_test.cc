@@ -82,7 +82,7 @@ class Syslog {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     std::strcpy(address.sun_path, "/dev/log");
-    const timeval patience{.tv_sec = 30, .tv_usec = 0};
+    const timeval patience{.tv_sec = support::kPatience / 1s, .tv_usec = 0};
     (void)::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
     if (::bind(fd_, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
       throw std::runtime_error(std::string("bind /dev/log: ") + std::strerror(errno));
@@ -150,7 +150,7 @@ class DaemonLog : public testing::TestWithParam<const char*> {
          .env = {{"XENSTORED_RUNDIR", dir_.path()}},
          .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
          .output = dir_.path() + "/output"});
-    ASSERT_EQ(parent.wait(30s), 0);
+    ASSERT_EQ(parent.wait(support::kPatience), 0);
     std::ifstream(dir_.path() + "/pid") >> pid_;
     ASSERT_GT(pid_, 0);
   }
@@ -191,6 +191,8 @@ TEST_P(DaemonLog, Bug_I8_SaysWhyADaemonIsNotStartedAgain) {
   const auto serving = syslog_.next("ms after main()");
   ASSERT_TRUE(serving);
   const std::string journal = dir_.path() + "/journal";
+  // A daemon that runs would make the directory anew, or complain of it in the next one's place.
+  ASSERT_EQ(::kill(serving->pid, SIGSTOP), 0);
   std::filesystem::rename(journal, journal + "-aside");
   std::ofstream(journal) << "in the way";
   ASSERT_EQ(::kill(serving->pid, SIGKILL), 0);

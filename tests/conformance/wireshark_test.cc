@@ -122,6 +122,10 @@ TEST_F(Wireshark, TheFiltersInTheDocumentAnswerTheirQuestions) {
   ASSERT_EQ(write(guest, "device/vif/0/state", "3"), "");
   ASSERT_EQ(write(guest, "device/vif/0/state", "4"), "");
   guest.send({kRead, 77, 0, zstrings({"large"})});  // its ring has no room for the answer
+  // The answer's time counts from when the daemon has read the request.
+  ASSERT_TRUE(eventually([&] {
+    return guest.page().get(GuestPage::kRspProd) != guest.page().get(GuestPage::kRspCons);
+  }));
   std::this_thread::sleep_for(std::chrono::milliseconds(50));
   ASSERT_EQ(guest.reply().payload.size(), 2000U);
   ask_and_go(daemon_, trace_);
