@@ -77,6 +77,11 @@ class Hangup : public testing::Test {
     return hang_up(last);
   }
 
+  /// Waits until the log has `text` behind `from`, because a thread of its own writes the log.
+  [[nodiscard]] bool says(const std::string& text, std::size_t from = 0) const {
+    return eventually([&] { return daemon_->output().find(text, from) != std::string::npos; });
+  }
+
   std::string global(std::string_view name) const {
     return global_quota(daemon_->socket_path(), name);
   }
@@ -184,8 +189,8 @@ TEST_F(Hangup, Bug_ADaemonThatDiesBesideABrokenFileIsFollowedByOneWithTheSameCon
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
     EXPECT_EQ(global("watches"), "8") << daemon_->output();
+    EXPECT_TRUE(says(file_ + ":1: unknown key 'sheep'", before)) << daemon_->output();
   }
-  EXPECT_THAT(daemon_->output().substr(before), HasSubstr(file_ + ":1: unknown key 'sheep'"));
   (void)hang_up("[quota]\nwatches = 9\n", "quota.watches: 8 -> 9");
   std::filesystem::remove(file_);
   daemon_->kill_daemon();
@@ -204,9 +209,8 @@ TEST_F(Hangup, Bug_WhatNeedsARestartDoesNotComeWithACrash) {
     EXPECT_EQ(read(client, "/a"), "v");
     EXPECT_EQ(global("nodes"), "7");
     EXPECT_NE(::access(elsewhere.c_str(), F_OK), 0);
+    EXPECT_TRUE(says("socket: ") && says("needs a restart")) << daemon_->output();
   }
-  EXPECT_THAT(daemon_->output(), HasSubstr("socket: "));
-  EXPECT_THAT(daemon_->output(), HasSubstr("needs a restart"));
 }
 
 TEST_F(Hangup, Bug_WhatCanChangeIsKeptAlsoBesideWhatNeedsARestart) {

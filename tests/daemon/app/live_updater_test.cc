@@ -44,8 +44,8 @@ TEST_F(LiveUpdaterTest, Bug_H5_ACheckpointThatHangsIsWaitedForAsLongAsToldOnly) 
   updater.set_patience(1s);
   daemon::Connection& requester = connect();
   ASSERT_EQ(call(requester, wire::kControl, zstrings({"live-update", "-f", file})), "OK");
-  begin(requester, wire::kControl, zstrings({"live-update", "-s", "-t", "1"}));
   const auto begun = std::chrono::steady_clock::now();
+  begin(requester, wire::kControl, zstrings({"live-update", "-s", "-t", "1"}));
   EXPECT_TRUE(updater.pass());
   EXPECT_TRUE(take(requester).empty()) << "it waits";
   while (updater.pass() && std::chrono::steady_clock::now() < begun + support::kPatience) {

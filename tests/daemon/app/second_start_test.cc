@@ -7,6 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <filesystem>
 #include <fstream>
 #include <functional>
@@ -84,12 +85,11 @@ std::future<void> later(std::function<void()> what) {
   });
 }
 
-bool is_over(const std::future<void>& what) {
-  return what.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
-}
-
 class SecondStart : public testing::Test {
  protected:
+  // The supervisor has the daemon's locks then, because it reads before it accepts `client_`.
+  SecondStart() { expect_served(); }
+
   support::SupervisedDaemon first_{{.parent_dir = "/dev/shm"}};
   WireClient client_{first_.socket_path()};
 
@@ -112,9 +112,13 @@ TEST_F(SecondStart, Bug_I8_OfWhatServesAlreadyIsASuccess) {
 
 TEST_F(SecondStart, Bug_I8_IsASuccessAlsoWhileTheDaemonIsBeingStartedAgain) {
   first_.hold_down();
-  auto mended = later([&] { first_.go_on(); });
+  std::atomic<bool> goes_on = false;
+  auto mended = later([&] {
+    goes_on = true;
+    first_.go_on();
+  });
   const auto second = start_beside(first_, {});
-  EXPECT_TRUE(is_over(mended)) << "nobody answered yet";
+  EXPECT_TRUE(goes_on) << "nobody answered yet";
   EXPECT_EQ(second.status, 0) << second.text;
   expect_served();
 }

@@ -129,11 +129,15 @@ class HistoryThreadTest : public testing::Test {
     const pid_t child = ::fork();
     if (child == 0) {
       const timespec wait{.tv_sec = 0, .tv_nsec = time.count() * 1'000'000};
-      ::nanosleep(&wait, nullptr);
-      ::kill(self, SIGCONT);
+      // Again and again, because on a busy machine the first one may come before the SIGSTOP.
+      do {
+        ::nanosleep(&wait, nullptr);
+      } while (::kill(self, SIGCONT) == 0);
       ::_exit(0);
     }
+    ASSERT_GT(child, 0);
     ::kill(self, SIGSTOP);
+    ::kill(child, SIGKILL);
     ::waitpid(child, nullptr, 0);
   }
 

@@ -167,7 +167,7 @@ TEST_F(LiveUpdateGuests, H4_A24_TheRingOfDom0sKernelCanAskForOne) {
 
 class LiveUpdateGuestsDisk : public LiveUpdateGuests {
  protected:
-  LiveUpdateGuestsDisk() : LiveUpdateGuests({"--durability", "disk"}, "/tmp") {}
+  LiveUpdateGuestsDisk() : LiveUpdateGuests(on_slow_disk(), "/tmp") {}
 };
 
 TEST_F(LiveUpdateGuestsDisk, H5_GuestsGoOnWithAllThatWasUnderWay) {

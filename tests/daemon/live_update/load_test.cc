@@ -1,4 +1,5 @@
 // Live updates under load: clients that check what they were promised notice nothing.
+#include <algorithm>
 #include <atomic>
 #include <thread>
 
@@ -21,7 +22,7 @@ class Counting {
     }
   }
   std::string problem;
-  int rounds = 0;
+  std::atomic<int> rounds = 0;
 
  private:
   void check(bool holds, const std::string& what) {
@@ -72,6 +73,9 @@ TEST_F(LiveUpdate, H5_UnderLoadNobodyNoticesAndNothingIsLost) {
   constexpr int kUpdates = 8;
   for (int i = 0; i < kUpdates; ++i) {
     std::this_thread::sleep_for(100ms);
+    EXPECT_TRUE(eventually([&] {
+      return std::ranges::all_of(clients, [i](const auto& one) { return one->rounds > i + 1; });
+    }));
     const std::string next = i % 2 == 0 ? even : odd;
     const Result result = update({next});
     EXPECT_EQ(result.code, 0) << result.output;

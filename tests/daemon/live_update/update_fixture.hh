@@ -28,6 +28,12 @@ using support::kPatience;
 using support::WireClient;
 using support::zstrings;
 
+/// Options for a journal on a disk. The timeouts are long, because one sync may take longer than a
+/// new program has by default, and guests take no events meanwhile.
+inline std::vector<std::string> on_slow_disk() {
+  return {"--durability", "disk", "-w", "update=60", "-w", "watch-event=120"};
+}
+
 /// A running `xenstore-control live-update`.
 class Asking {
  public:

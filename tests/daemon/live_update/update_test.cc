@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <signal.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <thread>
@@ -47,7 +48,9 @@ TEST_F(LiveUpdate, H5_H7_ACopyOfOursTakesOverAndNobodyNotices) {
   EXPECT_EQ(read(one, "/in"), "transaction");
   EXPECT_EQ(write(one, "/a", "2"), "");
   EXPECT_THAT(watcher.drain(), testing::Contains(Event{"/a", "token"}));
-  EXPECT_THAT(supervisor.output(), HasSubstr("live update: clients waited "));
+  EXPECT_TRUE(eventually([&] {
+    return supervisor.output().find("live update: clients waited ") != std::string::npos;
+  }));
 }
 
 TEST_F(LiveUpdate, H5_TheNewProgramIsWhatIsStartedAgain) {
@@ -153,7 +156,7 @@ TEST_F(LiveUpdate, H5_TheRequestIsAnsweredOnceWheneverTheDaemonIsKilled) {
 
 class LiveUpdateDisk : public LiveUpdate {
  protected:
-  LiveUpdateDisk() : LiveUpdate({"--durability", "disk"}, "/tmp") {}
+  LiveUpdateDisk() : LiveUpdate(on_slow_disk(), "/tmp") {}
 };
 
 TEST_F(LiveUpdateDisk, H5_WhatTheDiskHoldsBackIsFinishedFirst) {
@@ -162,8 +165,18 @@ TEST_F(LiveUpdateDisk, H5_WhatTheDiskHoldsBackIsFinishedFirst) {
   ASSERT_EQ(write(one, "/a", "1"), "");
   for (int i = 0; i < 3; ++i) {
     Asking asking(supervisor.dir(), {next});
-    for (int k = 0; k < 50; ++k) ASSERT_EQ(write(one, "/a", std::to_string(k)), "");
-    EXPECT_EQ(asking.end(), 0) << asking.output();
+    std::chrono::steady_clock::duration longest{};
+    for (int k = 0; k < 50; ++k) {
+      const auto before = std::chrono::steady_clock::now();
+      ASSERT_EQ(write(one, "/a", std::to_string(k)), "");
+      longest = std::max(longest, std::chrono::steady_clock::now() - before);
+    }
+    Result result{.code = asking.end(), .output = asking.output()};
+    // The daemon waits two seconds for a write that the disk holds back, and then refuses.
+    if (longest >= 2s && result.output.find("did not become safe in time") != std::string::npos) {
+      result = update({next});
+    }
+    EXPECT_EQ(result.code, 0) << result.output;
     EXPECT_EQ(read(one, "/a"), "49");
   }
 }

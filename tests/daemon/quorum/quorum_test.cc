@@ -238,9 +238,13 @@ TEST_F(Quorum, Bug_TheHistoryOfAnEarlierTermIsNotTheState) {
 TEST_F(Quorum, StatusSaysHowLongTheGrantHolds) {
   host_.take_over();
   WireClient client = host_.client();
-  const std::string status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
+  std::string status;
+  // On a busy machine a grant may be over before the next one comes.
+  EXPECT_TRUE(eventually([&] {
+    status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
+    return testing::Matches(testing::ContainsRegex("grant-left-ms: [1-9][0-9]*\n"))(status);
+  })) << status;
   EXPECT_THAT(status, HasSubstr("durability: quorum\n"));
-  EXPECT_THAT(status, testing::ContainsRegex("grant-left-ms: [1-9][0-9]*\n"));
 }
 
 TEST_F(Quorum, ALiveUpdateGoesOnWithTheReplicator) {

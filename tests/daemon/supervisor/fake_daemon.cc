@@ -5,8 +5,8 @@
 // A request is taken out of the socket after its answer was put in, so that a kill between the two
 // shows as a second answer and never as none. Environment: FAKE_STARTS=<file> gets a line at each
 // start; FAKE_FAIL=<file>: while that file is there, every start dies before it is ready: by exit
-// with the number in it, or by signal if it is negative; FAKE_SLOW=<ms> waits before it is ready;
-// FAKE_END=<ms> waits at the end, after STOPPING.
+// with the number in it, or by signal if it is negative; FAKE_HELD=<n>: the n-th daemon does not
+// get ready until there is a file <FAKE_STARTS>.go; FAKE_END=<ms> waits at the end, after STOPPING.
 // FAKE_DIE_TAKEN_OVER: the new program of a live update dies when it has taken over;
 // FAKE_TEST=<pid>: ends when that process has.
 #include <fcntl.h>
@@ -32,6 +32,7 @@
 #include "daemon/supervisor/client.hh"
 #include "daemon/supervisor/message.hh"
 #include "tests/daemon/supervisor/fake_request.hh"
+#include "tests/support/patience.hh"
 
 namespace vxs::supervisor_test {
 namespace {
@@ -287,15 +288,19 @@ class FakeDaemon {
   bool stopping_ = false;
 };
 
-void misbehave_as_told() {
-  if (const char* file = std::getenv("FAKE_STARTS")) std::ofstream(file, std::ios::app) << "s\n";
+void misbehave_as_told(std::uint64_t start) {
+  const char* const starts = std::getenv("FAKE_STARTS");
+  if (starts) std::ofstream(starts, std::ios::app) << "s\n";
   int number = 0;
   const char* fail = std::getenv("FAKE_FAIL");
   if (fail && std::ifstream(fail) >> number) {
     if (number < 0) ::raise(-number);
     ::_exit(number);
   }
-  wait_as_told("FAKE_SLOW");
+  const char* const held = std::getenv("FAKE_HELD");
+  if (starts && held && held == std::to_string(start)) {
+    (void)support::eventually([&] { return std::filesystem::exists(std::string(starts) + ".go"); });
+  }
 }
 
 int run(const char* path) {
@@ -306,7 +311,7 @@ int run(const char* path) {
                  supervisor ? "there is no supervisor" : supervisor.error().text.c_str());
     return EXIT_FAILURE;
   }
-  misbehave_as_told();
+  misbehave_as_told(inheritance.starts);
   return FakeDaemon(std::move(*supervisor), std::move(inheritance), path).run();
 }
 

@@ -117,6 +117,8 @@ TEST(Supervisor, LeaksNothingOverManyRestarts) {
     return client.send(Ask::kDie, SIGKILL) && client.ask(Ask::kStarts) == ++starts;
   };
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(restart());
+  // The thread that writes the log maps a heap of its own for its first line.
+  ASSERT_TRUE(supervised.says("starting it again"));
   const auto in_daemon = client.ask(Ask::kDescriptors);
   ASSERT_TRUE(in_daemon);
   const auto in_supervisor = descriptors_of(supervised.pid());

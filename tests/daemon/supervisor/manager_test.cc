@@ -44,9 +44,10 @@ class SupervisorUnderSystemd : public ::testing::Test {
 };
 
 TEST_F(SupervisorUnderSystemd, I6_ReadyIsSaidOnce) {
-  Supervised supervised(launch({{"FAKE_SLOW", "200"}}));
+  Supervised supervised(launch({{"FAKE_HELD", "1"}}));
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
   EXPECT_EQ(said("READY=1"), 0);
+  supervised.let_go();
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   EXPECT_TRUE(eventually([&] { return said("READY=1") == 1; }));

@@ -36,6 +36,8 @@ using support::zstrings;
 using testing::Contains;
 using testing::Not;
 
+bool is_client(const std::string& name) { return supervisor::client_number(name).has_value(); }
+
 class RealDaemonUnderSystemd : public ::testing::Test {
  protected:
   [[nodiscard]] Launch launch() const {
@@ -114,6 +116,13 @@ TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamed
     const auto tx = static_cast<std::uint32_t>(
         std::stoul(one->call(support::kTransactionStart, zstrings({""})).payload));
     ASSERT_EQ(one->call(support::kWrite, zstrings({"/kept"}) + name, tx).error(), "");
+    // Otherwise the end of the last round's client could be the one thing that systemd is told.
+    if (point == "manager-told") {
+      ASSERT_TRUE(eventually([&] {
+        (void)systemd_.read();
+        return std::ranges::count_if(std::views::keys(systemd_.store), is_client) == 3;
+      }));
+    }
     ASSERT_TRUE(supervised_->die_at(point));
     one->send({.type = support::kWrite,
                .req_id = 100 + round,
@@ -194,9 +203,6 @@ TEST_F(RenewalUnderSystemd, H7_TheStoreHasWhoStaysAndWhoComesButNotWhoLeftMeanwh
   leaves.reset();
   ASSERT_EQ(write(*stays, "/a", "1"), "");
   end_renewal();
-  const auto is_client = [](const std::string& name) {
-    return supervisor::client_number(name).has_value();
-  };
   EXPECT_TRUE(comes([&] { return std::ranges::any_of(systemd_.removed, is_client); }));
   const auto newcomer = client();
   EXPECT_TRUE(comes(

@@ -159,6 +159,24 @@ void Supervised::fail_with(std::optional<int> number) const {
   std::filesystem::rename(file + ".new", file);
 }
 
+void Supervised::let_go() const { std::ofstream(dir() + "/starts.go").flush(); }
+
+bool Supervised::says(const std::string& text) const {
+  return eventually([&] { return output().find(text) != std::string::npos; });
+}
+
+bool Supervised::stop_between_starts(std::size_t count) const {
+  return eventually([&] {
+    if (starts() < count || daemon() != 0) return false;
+    signal(SIGSTOP);
+    siginfo_t unused{};
+    (void)::waitid(P_PID, static_cast<id_t>(pid_), &unused, WSTOPPED | WEXITED | WNOWAIT);
+    if (daemon() == 0) return true;
+    signal(SIGCONT);
+    return false;
+  });
+}
+
 std::size_t Supervised::starts() const { return contents(dir() + "/starts").size() / 2; }
 
 void Supervised::signal(int number) const {

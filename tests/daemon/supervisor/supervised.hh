@@ -47,6 +47,12 @@ class Supervised {
   [[nodiscard]] std::string output() const;
   /// While it is set, starts of the daemon fail (fake_daemon.cc).
   void fail_with(std::optional<int> number) const;
+  /// The daemon that FAKE_HELD names gets ready (fake_daemon.cc).
+  void let_go() const;
+  /// Waits until the log has `text`, because a thread of its own writes the log.
+  [[nodiscard]] bool says(const std::string& text) const;
+  /// Stops the supervisor (SIGSTOP) at a moment without a daemon, after at least `count` starts.
+  [[nodiscard]] bool stop_between_starts(std::size_t count) const;
   /// How many daemons were started.
   [[nodiscard]] std::size_t starts() const;
 

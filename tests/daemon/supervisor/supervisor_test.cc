@@ -229,10 +229,11 @@ TEST(Supervisor, Bug_ADaemonThatWaitsToBeStartedAgainIsStartedToStop) {
   supervised.fail_with(1);
   client.send(Ask::kDie, SIGKILL);
   // After the eighth failure there is a delay of more than half a second.
-  ASSERT_TRUE(eventually([&] { return supervised.starts() >= 8 && supervised.daemon() == 0; }));
+  ASSERT_TRUE(supervised.stop_between_starts(8));
   const auto starts = supervised.starts();
   supervised.fail_with(std::nullopt);
   supervised.signal(SIGTERM);
+  supervised.signal(SIGCONT);
   EXPECT_TRUE(exited_with(supervised.wait(), 0)) << supervised.output();
   EXPECT_EQ(supervised.starts(), starts + 1);
 }
@@ -251,13 +252,14 @@ TEST(Supervisor, EndsAtSigtermWithTheCodeOfADaemonThatCannotStart) {
 // Before it is ready the signal kills it, and with it what the last one left for guests.
 TEST(Supervisor, Bug_TheFirstDaemonIsReadyBeforeItStopsUnlessSomebodyInsists) {
   for (const bool insists : {false, true}) {
-    Supervised supervised({.env = {{"FAKE_SLOW", "500"}}});
+    Supervised supervised({.env = {{"FAKE_HELD", "1"}}});
     ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
     supervised.signal(SIGTERM);
-    EXPECT_FALSE(supervised.wait(milliseconds(200)));
-    if (insists) supervised.signal(SIGTERM);
-    EXPECT_EQ(supervised.wait(milliseconds(200)).has_value(), insists);
-    EXPECT_TRUE(exited_with(supervised.wait(), 0)) << supervised.output();
+    ASSERT_TRUE(supervised.says("stopping when the daemon is ready"));
+    EXPECT_FALSE(supervised.wait(milliseconds(400)));
+    insists ? supervised.signal(SIGTERM) : supervised.let_go();
+    // A held daemon goes on by itself after kPatience.
+    EXPECT_TRUE(exited_with(supervised.wait(kPatience / 2), 0)) << supervised.output();
     EXPECT_EQ(supervised.starts(), 1U);
   }
 }
@@ -306,25 +308,27 @@ TEST(Supervisor, EndsWhenNoDaemonLivesLongEnoughToStop) {
 
 // It died of the signal, which nobody had told it to expect yet.
 TEST(Supervisor, Bug_ARestartedDaemonStopsOnceItIsReady) {
-  Supervised supervised({.env = {{"FAKE_SLOW", "500"}}});
+  Supervised supervised({.env = {{"FAKE_HELD", "2"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   client.send(Ask::kDie, SIGKILL);
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 2; }));
   supervised.signal(SIGTERM);
   EXPECT_FALSE(supervised.wait(milliseconds(200)));
+  supervised.let_go();
   EXPECT_TRUE(exited_with(supervised.wait(), 0));
   EXPECT_EQ(supervised.starts(), 2U);
 }
 
 TEST(Supervisor, Bug_ALiveUpdateIsWholeBeforeItStops) {
-  Supervised supervised({.env = {{"FAKE_SLOW", "500"}}});
+  Supervised supervised({.env = {{"FAKE_HELD", "2"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   client.send(Ask::kUpdate, 1);
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 2; }));
   supervised.signal(SIGTERM);
   EXPECT_FALSE(supervised.wait(milliseconds(200)));
+  supervised.let_go();
   EXPECT_TRUE(exited_with(supervised.wait(), 0));
   EXPECT_NE(supervised.output().find("took over"), std::string::npos) << supervised.output();
 }
@@ -341,9 +345,11 @@ TEST(Supervisor, H5_ANewProgramOfOtherFormatsIsStartedAgainOnceItTookOver) {
 }
 
 TEST(Supervisor, KeepsSighupFromADaemonThatIsNotReady) {
-  Supervised supervised({.env = {{"FAKE_SLOW", "300"}}});
+  Supervised supervised({.env = {{"FAKE_HELD", "1"}}});
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
   supervised.signal(SIGHUP);
+  EXPECT_FALSE(supervised.wait(milliseconds(300)));
+  supervised.let_go();
   Client client(supervised.socket());
   EXPECT_EQ(client.ask(Ask::kStarts), 1U);
   // It had read its configuration, perhaps, when that changed.
@@ -376,12 +382,11 @@ TEST(Supervisor, WaitsLongerAndLongerBetweenStartsThatFail) {
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   supervised.fail_with(1);
+  const auto begin = std::chrono::steady_clock::now();
   client.send(Ask::kDie, SIGKILL);
-  ASSERT_TRUE(eventually([&] { return supervised.starts() >= 2; }));
-  std::this_thread::sleep_for(milliseconds(2000));
   // At 0, 10, 30, 70, 150, 310, 630 and every 400 ms from then on, or later on a busy machine.
-  EXPECT_LE(supervised.starts(), 13U);
-  EXPECT_GE(supervised.starts(), 6U);
+  ASSERT_TRUE(eventually([&] { return supervised.starts() >= 11; }));
+  EXPECT_GE(std::chrono::steady_clock::now() - begin, milliseconds(1830));
   supervised.fail_with(std::nullopt);
   EXPECT_EQ(client.ask(Ask::kPing, 2), 2U);
 }
@@ -417,7 +422,7 @@ TEST(Supervisor, KillsADaemonThatFallsSilent) {
 
 // It was killed in the middle of its last checkpoint, and nobody had what guests had on their way.
 TEST(Supervisor, Bug_ADaemonThatEndsMayBeSilentForLonger) {
-  Supervised supervised({.options = {"--watchdog", "500"}, .env = {{"FAKE_END", "1500"}}});
+  Supervised supervised({.options = {"--watchdog", "1500"}, .env = {{"FAKE_END", "2500"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   supervised.signal(SIGTERM);

@@ -123,6 +123,8 @@ TEST_F(SwapCrashPoints, Bug_ASupervisorThatADaemonStartedCanBecomeTheCDaemon) {
   kill_and_wait(first);
   ASSERT_TRUE(another_follows(first));
   const pid_t second = known();
+  // What it is started as is what the first one was: it says so where that did.
+  EXPECT_TRUE(says("supervisor: going on for one that died"));
   expect_all_go_on();
   begin_something();
   WireClient requester = client();
@@ -131,8 +133,6 @@ TEST_F(SwapCrashPoints, Bug_ASupervisorThatADaemonStartedCanBecomeTheCDaemon) {
   EXPECT_EQ(known(), second);
   EXPECT_EQ(program_of(second), stock_binary());
   expect_all_go_on();
-  // What it is started as is what the first one was: it says so where that did.
-  EXPECT_THAT(output(), HasSubstr("supervisor: going on for one that died"));
 }
 
 // The signal killed it, between a daemon that had ended and one that had not begun.
@@ -298,7 +298,7 @@ TEST_F(SwapCrashPoints, H7_TheFirstDaemonDiesAtEachStepOfItsStart) {
     EXPECT_EQ(answer(requester), "OK");
     EXPECT_EQ(program(), ours());
     expect_all_go_on();
-    EXPECT_THAT(output().substr(before.size()), HasSubstr("died (signal 5)"));
+    EXPECT_TRUE(says("died (signal 5)", before.size()));
     if (HasFailure()) return;
     swap_to(stock_binary());
   }

@@ -226,7 +226,7 @@ TEST_F(FromOxenstored, H13_QuotasAndLongDirectoriesAreAsBefore) {
   swap();
   EXPECT_GT(dom0.call(support::kDirectory, zstrings({"/vm"})).payload.size(), 4096U);
   EXPECT_STREQ(dom0.call(support::kGetQuota, zstrings({"nodes"})).payload.c_str(), "1500");
-  EXPECT_THAT(output(), HasSubstr("quota-maxentity = 1500"));
+  EXPECT_TRUE(says("quota-maxentity = 1500"));
 }
 
 // --- refusals ----------------------------------------------------------------

@@ -43,6 +43,10 @@ std::string StreamByHand::output() const {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
+bool StreamByHand::says(std::string_view text) const {
+  return support::eventually([&] { return output().find(text) != std::string::npos; });
+}
+
 void StreamByHand::begin(wire::Version version, int event_fd) {
   writer_.emplace(stream_, version);
   put(wire::Global{.socket_fd = listener_.get(), .event_fd = event_fd});

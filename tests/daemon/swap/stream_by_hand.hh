@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "daemon/host/process/descriptor.hh"
@@ -27,6 +28,8 @@ class StreamByHand : public testing::Test {
 
   [[nodiscard]] std::string socket_path() const { return dir_.path() + "/socket"; }
   [[nodiscard]] std::string output() const;
+  // Waits for this text in output(), because another thread writes the log.
+  [[nodiscard]] bool says(std::string_view text) const;
 
   // --- record by record, in the order of H8 ----------------------------------------
   // The stream's header, GLOBAL_DATA and the ring of dom0.

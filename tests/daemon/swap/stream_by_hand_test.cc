@@ -38,8 +38,8 @@ TEST_F(StreamByHand, H8_AWrongDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
   three.send_bytes(request.substr(10));
   EXPECT_EQ(three.reply().req_id, 9U);
   EXPECT_EQ(three.call(support::kRead, zstrings({"half"})).payload, "whole");
-  EXPECT_THAT(output(), HasSubstr("the event channels are bound anew: descriptor " +
-                                  std::to_string(in.get()) + " is no event-channel device"));
+  EXPECT_TRUE(says("the event channels are bound anew: descriptor " + std::to_string(in.get()) +
+                   " is no event-channel device"));
 }
 
 TEST_F(StreamByHand, H8_AMissingDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
@@ -48,7 +48,7 @@ TEST_F(StreamByHand, H8_AMissingDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
   start(-1, three, bind(three), "");
   events_.reset();
   EXPECT_EQ(three.call(support::kWrite, zstrings({"a"}) + "1").error(), "");
-  EXPECT_THAT(output(), HasSubstr("the event channels are bound anew: descriptor -1 is not open"));
+  EXPECT_TRUE(says("the event channels are bound anew: descriptor -1 is not open"));
 }
 
 TEST_F(StreamByHand, H9_ARingWithMoreOnItsWayThanASlotHoldsRestsUntilItIsIntroduced) {
@@ -57,8 +57,9 @@ TEST_F(StreamByHand, H9_ARingWithMoreOnItsWayThanASlotHoldsRestsUntilItIsIntrodu
   start(events_.get(), three, bind(three), std::string(20'000, 'x'));
   WireClient dom0(socket_path());
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"3"})).payload, zstrings({"T"}));
-  EXPECT_THAT(output(), HasSubstr("domain 3: requests or answers were on their way; its ring rests "
-                                  "until it is introduced again"));
+  EXPECT_TRUE(
+      says("domain 3: requests or answers were on their way; its ring rests "
+           "until it is introduced again"));
   three.send({.type = support::kRead, .req_id = 1, .tx_id = 0, .payload = zstrings({"/"})});
   EXPECT_FALSE(three.receive(100ms).has_value());
   ASSERT_EQ(dom0.call(support::kIntroduce, three.introduction()).payload, zstrings({"OK"}));

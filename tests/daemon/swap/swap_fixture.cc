@@ -8,6 +8,7 @@
 #include <iterator>
 #include <string_view>
 
+#include "tests/support/patience.hh"
 #include "tests/support/requests.hh"
 
 namespace vxs::test {
@@ -55,6 +56,10 @@ std::vector<pid_t> SwapFixture::children() const {
   const std::string name = std::to_string(pid());
   std::ifstream file("/proc/" + name + "/task/" + name + "/children");
   return {std::istream_iterator<pid_t>(file), {}};
+}
+
+bool SwapFixture::says(std::string_view text, std::size_t from) const {
+  return support::eventually([&] { return output().find(text, from) != std::string::npos; });
 }
 
 std::string SwapFixture::write(FrameClient& client, std::string_view path, std::string_view value,

@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "tests/daemon/swap/stock_host.hh"
@@ -45,6 +46,8 @@ class SwapFixture : public testing::Test {
   [[nodiscard]] pid_t pid() const { return host_.pid(); }
   // Everything both daemons printed.
   [[nodiscard]] std::string output() const { return host_.output(); }
+  // Waits for this text in output() behind `from`, because another thread writes the log.
+  [[nodiscard]] bool says(std::string_view text, std::size_t from = 0) const;
   [[nodiscard]] std::string dir() const { return host_.dir(); }
   [[nodiscard]] support::FakeMachine& machine() { return host_.machine(); }
   [[nodiscard]] StockHost& host() { return host_; }

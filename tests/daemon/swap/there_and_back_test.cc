@@ -37,6 +37,8 @@ class ThereAndBack : public SwapFixture {
   static std::string end(FrameClient& client, std::uint32_t tx) {
     return client.call(support::kTransactionEnd, zstrings({"T"}), tx).error();
   }
+  // Waits until this build has opened the file of a `live-update -s` whose answer is not awaited.
+  [[nodiscard]] bool update_has_begun() const { return says("(another program)"); }
 };
 
 TEST_F(ThereAndBack, H7_TheProcessItsClientsAndTheStoreStay) {
@@ -177,7 +179,7 @@ TEST_F(ThereAndBack, H4_AFileThatIsReplacedWhileTransactionsAreWaitedForIsNotSta
                   .req_id = 3,
                   .tx_id = 0,
                   .payload = zstrings({"live-update", "-s", "-t", "30"})});
-  std::this_thread::sleep_for(100ms);
+  ASSERT_TRUE(update_has_begun());
   std::filesystem::rename(other, file);
   EXPECT_EQ(end(owner, tx), "");
   EXPECT_THAT(requester.reply(30s).payload, HasSubstr("The file was replaced"));
@@ -204,7 +206,7 @@ TEST_F(ThereAndBack, H6_TransactionsThatWouldBeginMeanwhileBeginAfterwards) {
   ASSERT_EQ(control(requester, {"-f", stock_binary()}), "OK");
   const std::string payload = zstrings({"live-update", "-s", "-t", "30"});
   requester.send({.type = support::kControl, .req_id = 3, .tx_id = 0, .payload = payload});
-  std::this_thread::sleep_for(100ms);
+  ASSERT_TRUE(update_has_begun());
   other.send(
       {.type = support::kTransactionStart, .req_id = 9, .tx_id = 0, .payload = zstrings({""})});
   EXPECT_FALSE(other.receive(200ms).has_value());
@@ -233,7 +235,7 @@ TEST_F(ThereAndBack, H4_AnAbortedUpdateLetsTransactionsBegin) {
     ASSERT_EQ(control(requester, {"-f", stock_binary()}), "OK");
     const std::string payload = zstrings({"live-update", "-s", "-t", "30"});
     requester.send({.type = support::kControl, .req_id = 3, .tx_id = 0, .payload = payload});
-    std::this_thread::sleep_for(100ms);
+    ASSERT_TRUE(update_has_begun());
     other.send(
         {.type = support::kTransactionStart, .req_id = 9, .tx_id = 0, .payload = zstrings({""})});
     EXPECT_FALSE(other.receive(100ms).has_value());
