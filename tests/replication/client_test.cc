@@ -26,7 +26,7 @@ Transaction put(const std::string& key, const std::string& value, std::int64_t g
 
 TEST(EtcdClient, ATransactionIsDoneOnlyIfNobodyChangedTheGuard) {
   EtcdCluster cluster(1);
-  const auto etcd = cluster.connect();
+  const auto etcd = cluster.connect_patiently();
   const Committed first = etcd->commit(put("/a/k", "1", 0));
   ASSERT_EQ(first.outcome, Outcome::kDone) << first.error;
   EXPECT_EQ(etcd->commit(put("/a/k", "2", 0)).outcome, Outcome::kRefused);
@@ -40,7 +40,7 @@ TEST(EtcdClient, ATransactionIsDoneOnlyIfNobodyChangedTheGuard) {
 
 TEST(EtcdClient, ReadsInPagesOfOneRevisionAndRemovesByPrefix) {
   EtcdCluster cluster(1);
-  const auto etcd = cluster.connect();
+  const auto etcd = cluster.connect_patiently();
   Transaction three{.guard = "/a/w", .guard_revision = 0, .removed = {}, .puts = {}};
   for (const char* key : {"/a/w", "/a/x", "/a/y", "/b"}) three.puts.push_back({key, "v"});
   ASSERT_EQ(etcd->commit(three).outcome, Outcome::kDone);
@@ -71,12 +71,11 @@ TEST(EtcdClient, ReadsInPagesOfOneRevisionAndRemovesByPrefix) {
 TEST(EtcdClient, GoesOnWithOneMemberDeadAndAnotherOneBack) {
   EtcdCluster cluster(3);
   const auto etcd = cluster.connect();
-  const auto is_served = [&] { return etcd->read({.from = "k"}).has_value(); };
+  tl::expected<replication::Page, std::string> page;
+  const auto is_served = [&] { return (page = etcd->read({.from = "k"})).has_value(); };
   for (std::size_t member = 0; member < 3; ++member) {
     cluster.member(member).kill9();
-    EXPECT_TRUE(support::eventually(is_served)) << member;
-    const auto page = etcd->read({.from = "k"});
-    ASSERT_TRUE(page.has_value());
+    ASSERT_TRUE(support::eventually(is_served)) << member;
     const std::int64_t guard = page->keys.empty() ? 0 : page->keys[0].revision;
     EXPECT_TRUE(support::eventually(
         [&] { return etcd->commit(put("k", "v", guard)).outcome != Outcome::kUnknown; }));
@@ -88,7 +87,7 @@ TEST(EtcdClient, GoesOnWithOneMemberDeadAndAnotherOneBack) {
 TEST(EtcdClient, DoesNotWaitForAMemberThatHangs) {
   EtcdCluster cluster(3);
   const auto etcd = cluster.connect();
-  ASSERT_TRUE(etcd->read({.from = "k"}).has_value());
+  ASSERT_TRUE(support::eventually([&] { return etcd->read({.from = "k"}).has_value(); }));
   const auto member = [&](std::size_t at) -> auto& { return cluster.member(at); };
   member(0).signal(SIGSTOP);
   member(1).signal(SIGSTOP);

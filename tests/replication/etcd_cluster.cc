@@ -32,6 +32,57 @@ bool is_free(int port) {
   return free;
 }
 
+class PatientClient final : public replication::Etcd {
+ public:
+  explicit PatientClient(std::unique_ptr<Etcd> client) : client_(std::move(client)) {}
+
+  tl::expected<replication::Page, std::string> read(const replication::Read& wanted) override {
+    tl::expected<replication::Page, std::string> page;
+    support::eventually([&] {
+      page = client_->read(wanted);
+      return page || !is_late(page.error());
+    });
+    return page;
+  }
+
+  replication::Committed commit(const replication::Transaction& transaction) override {
+    using Outcome = replication::Committed::Outcome;
+    replication::Committed committed;
+    int tries = 0;
+    support::eventually([&] {
+      ++tries;
+      committed = client_->commit(transaction);
+      return !is_late(committed.error);
+    });
+    if (tries == 1 || committed.outcome != Outcome::kRefused) return committed;
+    // A try that was late may have been done. Then the guard has the value that it put.
+    const auto guard = read({.from = transaction.guard});
+    if (!guard || guard->keys.empty()) return committed;
+    const replication::KeyValue& found = guard->keys.front();
+    const bool is_done = std::ranges::any_of(transaction.puts, [&](const auto& put) {
+      return put.key == found.key && put.value == found.value;
+    });
+    if (is_done) committed = {.outcome = Outcome::kDone, .revision = found.revision};
+    return committed;
+  }
+
+  tl::expected<void, std::string> compact(std::int64_t revision) override {
+    tl::expected<void, std::string> done;
+    int tries = 0;
+    support::eventually([&] {
+      ++tries;
+      done = client_->compact(revision);
+      return done || !is_late(done.error());
+    });
+    // A try that was late may have been done.
+    if (tries > 1 && !done && done.error().find("compacted") != std::string::npos) return {};
+    return done;
+  }
+
+ private:
+  std::unique_ptr<Etcd> client_;
+};
+
 }  // namespace
 
 int free_port() {
@@ -168,6 +219,10 @@ std::unique_ptr<replication::Etcd> EtcdCluster::connect() const {
   auto client = replication::connect({.members = addresses_, .ca = {}, .cert = {}, .key = {}});
   if (!client) throw std::runtime_error(client.error());
   return *std::move(client);
+}
+
+std::unique_ptr<replication::Etcd> EtcdCluster::connect_patiently() const {
+  return std::make_unique<PatientClient>(connect());
 }
 
 }  // namespace vxs::test

@@ -23,6 +23,8 @@ class EtcdCluster {
   // Starts a member again that was killed, with its data.
   void restart(std::size_t member);
   [[nodiscard]] std::unique_ptr<replication::Etcd> connect() const;
+  // The same client, but a call is made again while etcd is late (replicate.hh).
+  [[nodiscard]] std::unique_ptr<replication::Etcd> connect_patiently() const;
   // The member that leads; throws if there is none.
   [[nodiscard]] std::size_t leader() const;
   // Writes until no member takes more. REQUIRES: --quota-backend-bytes, a small one.

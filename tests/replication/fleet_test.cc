@@ -39,7 +39,7 @@ class Fleet : public testing::Test {
   }
   Ended fleet(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "fleet");
-    return run_program(replicate(etcd_.addresses(), "host-b", arguments));
+    return run_fleet(replicate(etcd_.addresses(), "host-b", arguments));
   }
   // What a copy says of a path, while it is there.
   std::string read_copy(const std::string& path, const std::string& store = "host-a") {
@@ -90,7 +90,7 @@ TEST_F(Fleet, FollowsAnEtcdThatWasAwayOrEmptied) {
   write("/a", "2");
   etcd_.restart(0);
   ASSERT_TRUE(eventually([&] { return read_copy("/a") == "2\n"; })) << copy_log();
-  const auto client = etcd_.connect();
+  const auto client = etcd_.connect_patiently();
   ASSERT_EQ(
       client->commit({.guard = "/none", .guard_revision = 0, .removed = {"/vxs/"}, .puts = {}})
           .outcome,
@@ -101,7 +101,7 @@ TEST_F(Fleet, FollowsAnEtcdThatWasAwayOrEmptied) {
 // Bug: a read that it answers counted as a sign that all was well.
 TEST(FullEtcd, Bug_IsToldOfThoughItStillAnswersReads) {
   EtcdCluster etcd(1, {"--quota-backend-bytes", "300000"});
-  const auto client = etcd.connect();
+  const auto client = etcd.connect_patiently();
   const auto fill = [&](int key) {
     return client->commit({.guard = "/none",
                            .guard_revision = 0,
@@ -125,9 +125,10 @@ TEST_F(Fleet, TwoHostsWithOneNameAreToldSo) {
   const auto copy = start_copy();
   ASSERT_TRUE(eventually([&] { return fleet({}).exit_code == 0; })) << copy_log();
   const support::VxenstoredProcess other({.parent_dir = "/dev/shm"});
+  // The interval is long, because a copier takes over from one that is silent for five of them.
   const Ended second = run_program(replicate(
       etcd_.addresses(), "host-a",
-      {"copy", "--journal", "--interval-ms", "100", "--journal-dir", other.journal_dir()}));
+      {"copy", "--journal", "--interval-ms", "2000", "--journal-dir", other.journal_dir()}));
   EXPECT_EQ(second.exit_code, 1);
   EXPECT_THAT(second.err, HasSubstr("store host-a is written by host-a"));
   const Ended same = run_program(replicate(
@@ -173,11 +174,11 @@ TEST_F(Fleet, IsACommandOfVxs) {
   const Ended put = run_program(
       {"vxs", "--config", config, "fleet", "put", "one", "--journal-dir", host_.journal_dir()});
   ASSERT_EQ(put.exit_code, 0) << put.err;
-  EXPECT_EQ(run_program({"vxs", "--config", config, "fleet", "open", "one", "--", "xenstore-ls",
-                         "-f", "/a"})
+  EXPECT_EQ(run_fleet({"vxs", "--config", config, "fleet", "open", "one", "--", "xenstore-ls", "-f",
+                       "/a"})
                 .out,
             "/a/b = \"c d\"\n");
-  EXPECT_THAT(run_program({"vxs", "--config", config, "--json", "fleet"}).out,
+  EXPECT_THAT(run_fleet({"vxs", "--config", config, "--json", "fleet"}).out,
               HasSubstr(R"("host":"host-c")"));
 }
 

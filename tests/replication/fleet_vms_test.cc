@@ -15,6 +15,7 @@
 #include "tests/replication/etcd_cluster.hh"
 #include "tests/replication/fake_toolstack.hh"
 #include "tests/replication/replicate.hh"
+#include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/stock_daemon.hh"
@@ -29,6 +30,9 @@ using testing::Not;
 
 constexpr const char* kWeb = "11111111-2222-3333-4444-555555555555";
 constexpr const char* kDb = "99999999-2222-3333-4444-555555555555";
+// The silence of a host that lives. Its clock is ahead, because a host is taken for silent after
+// ten seconds, and a test may take longer.
+constexpr std::int64_t kLive = -120;
 
 std::string clock_before(std::int64_t seconds) {
   const std::time_t time = std::time(nullptr) - seconds;
@@ -42,7 +46,7 @@ class FleetVms : public testing::Test {
  protected:
   Ended fleet(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "fleet");
-    return run_program(replicate(etcd_.addresses(), "here", arguments));
+    return run_fleet(replicate(etcd_.addresses(), "here", arguments));
   }
   // The copier of a host, which finds the Xenstore at this socket.
   ChildProcess start_copy(const std::string& host, const std::string& socket) {
@@ -64,7 +68,7 @@ class FleetVms : public testing::Test {
                        const replication::VmEntry& vm) {
     const replication::WriterKey writer{
         .host = name, .id = "1", .epoch = 1, .beat = 1, .time = clock_before(silent)};
-    const auto etcd = cluster.connect();
+    const auto etcd = cluster.connect_patiently();
     std::ifstream boot("/proc/sys/kernel/random/boot_id");
     const std::string list = replication::last_boot_to_json(
         {.boot = std::string(std::istreambuf_iterator<char>(boot), {}).substr(0, 36), .vms = {vm}});
@@ -119,8 +123,8 @@ TEST_F(FleetVms, ListsWhatRunsOnHostsWithEitherDaemon) {
 }
 
 TEST_F(FleetVms, SaysWhatIsDangerous) {
-  put_host("host-a", 0, old_vm(kWeb, "web"));
-  put_host("host-b", 0, old_vm(kWeb, "web"));
+  put_host("host-a", kLive, old_vm(kWeb, "web"));
+  put_host("host-b", kLive, old_vm(kWeb, "web"));
   put_host("host-c", 300, old_vm(kDb, "db"));
   const Ended twice = fleet({"vms"});
   EXPECT_EQ(twice.exit_code, 1);
@@ -143,8 +147,8 @@ TEST_F(FleetVms, AMigrationIsNoDoubleStartAtAnyOfItsSteps) {
   start_vm(machine_a.machine(), sender, 7, kWeb, "web");
   start_vm(machine_b.machine(), receiver, 7, kWeb, "web--incoming");
   // Replicators of this boot that were started again find since when their VMs run.
-  put_host("host-a", 0, old_vm(kWeb, "web"));
-  put_host("host-b", 0, old_vm(kWeb, "web"));
+  put_host("host-a", kLive, old_vm(kWeb, "web"));
+  put_host("host-b", kLive, old_vm(kWeb, "web"));
   EXPECT_EQ(fleet({"vms"}).exit_code, 1);  // so an error would be seen
   const auto copy_a = start_copy("host-a", host_a.socket_path());
   const auto copy_b = start_copy("host-b", host_b.socket_path());
@@ -189,7 +193,9 @@ TEST_F(FleetVms, ShowsWhichXenstoreAHostHasAndWhetherItAnswers) {
   host_a.process().signal(SIGSTOP);
   const std::string now = clock_before(0);
   ASSERT_TRUE(shows("no Xenstore since " + now.substr(0, 10))) << read_file("host-a");
-  EXPECT_THAT(read_file("host-a"), HasSubstr("has answered at " + host_a.socket_path()));
+  EXPECT_TRUE(eventually([&] {
+    return read_file("host-a").find("has answered at " + host_a.socket_path()) != std::string::npos;
+  })) << read_file("host-a");
   EXPECT_THAT(fleet({"--json"}).out, HasSubstr(R"("xenstore-silent-since":"20)"));
   host_a.process().signal(SIGCONT);
   EXPECT_TRUE(eventually([&] { return fleet({}).out.find("no Xenstore") == std::string::npos; }))
@@ -199,7 +205,7 @@ TEST_F(FleetVms, ShowsWhichXenstoreAHostHasAndWhetherItAnswers) {
 }
 
 TEST_F(FleetVms, ThePageShowsTheVmsOfAllHostsAndWhichOneIsSilent) {
-  put_host("host-a", 0, old_vm(kWeb, "web"));
+  put_host("host-a", kLive, old_vm(kWeb, "web"));
   put_host("host-b", 300, old_vm(kDb, "db"));
   const VxenstoredProcess here;
   ASSERT_TRUE(
@@ -215,18 +221,23 @@ TEST_F(FleetVms, ThePageShowsTheVmsOfAllHostsAndWhichOneIsSilent) {
   // {"address":"http://localhost:PORT/#host=…&token=…",…
   const std::string said = read_file("page");
   const std::size_t address = said.find("http://"), token = said.find("token=") + 6;
-  const Ended answer =
-      run_program({"curl", "--silent", "--header",
-                   "Authorization: Bearer " + said.substr(token, said.find('"', token) - token),
-                   said.substr(address, said.find('#') - address) + "api/fleet"});
+  Ended answer;
+  // The page has no VMs while etcd is late.
+  eventually([&] {
+    answer =
+        run_program({"curl", "--silent", "--header",
+                     "Authorization: Bearer " + said.substr(token, said.find('"', token) - token),
+                     said.substr(address, said.find('#') - address) + "api/fleet"});
+    return answer.out.find("host-a") != std::string::npos;
+  });
   EXPECT_THAT(answer.out, HasSubstr(R"("host":"host-a","live":true,"name":"web")"));
   EXPECT_THAT(answer.out, HasSubstr(R"("host":"host-b","live":false,"name":"db")"));
 }
 
 TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {
   const EtcdCluster rome(1);
-  put_host("host-a", 0, old_vm(kWeb, "web"));
-  put_host(rome, "host-a", 0, old_vm(kDb, "db"));
+  put_host("host-a", kLive, old_vm(kWeb, "web"));
+  put_host(rome, "host-a", kLive, old_vm(kDb, "db"));
   put_host(rome, "host-b", 300, old_vm(kWeb, "web"));
   const auto ask = [&](const std::string& more, std::vector<std::string> words) {
     std::ofstream(dir_.path() + "/toml")
@@ -234,7 +245,7 @@ TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {
                        etcd_.addresses()[0], rome.addresses()[0], more);
     words.insert(words.begin(),
                  {"vxenstored-replicate", "--config", dir_.path() + "/toml", "fleet"});
-    return run_program(words);
+    return run_fleet(words);
   };
   const Ended stores = ask("", {});
   EXPECT_EQ(stores.exit_code, 0) << stores.err;
@@ -248,7 +259,7 @@ TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {
   EXPECT_THAT(ask("", {"open", "rome/host-b"}).err, HasSubstr("nothing of the journal"));
 
   // What runs in one pool and in another one is found, too.
-  put_host(rome, "host-c", 0, old_vm(kWeb, "web"));
+  put_host(rome, "host-c", kLive, old_vm(kWeb, "web"));
   EXPECT_THAT(ask("", {"vms"}).err, HasSubstr("has run on paris/host-a and rome/host-c"));
 
   const std::string oslo = fmt::format("[fleet.oslo]\netcd = ['http://127.0.0.1:{}']", free_port());

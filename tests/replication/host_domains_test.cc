@@ -90,7 +90,9 @@ TEST(HostDomains, AGuestThatWritesWithoutEndCostsOneLookASecond) {
   HostDomains host({"name"});
   int looks = 0;
   const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(2'500);
-  for (int i = 0; std::chrono::steady_clock::now() < until; ++i) {
+  // A busy machine may need longer for the first look.
+  const auto end = [&] { return looks == 0 ? until + kPatience : until; };
+  for (int i = 0; std::chrono::steady_clock::now() < end(); ++i) {
     ASSERT_EQ(write(toolstack, "/local/domain/5/name", std::to_string(i)), "");
     looks += host.take() ? 1 : 0;
   }

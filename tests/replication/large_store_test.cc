@@ -76,7 +76,7 @@ std::int64_t time_to_serve(replication::Etcd& etcd, const SharedHost& host, std:
 TEST(LargeStore, ServesSoonAfterTheKeyIsTaken) {
   EtcdCluster etcd(3);
   ASSERT_NO_FATAL_FAILURE(publish_domains(etcd, domains()));
-  const auto client = etcd.connect();
+  const auto client = etcd.connect_patiently();
   std::uint64_t epoch = writer(*client)->epoch;
   std::vector<std::int64_t> times;
   const char* const names[]{"a", "b", "c", "d", "e"};

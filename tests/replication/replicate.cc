@@ -43,6 +43,21 @@ Ended run_program(const std::vector<std::string>& arguments) {
           read_file(dir.path() + "/out"), read_file(dir.path() + "/err")};
 }
 
+bool is_late(const std::string& error) {
+  // The words of gRPC here, and those of the server.
+  return error.find("Deadline Exceeded") != std::string::npos ||
+         error.find("deadline exceeded") != std::string::npos;
+}
+
+Ended run_fleet(const std::vector<std::string>& arguments) {
+  Ended ended;
+  support::eventually([&] {
+    ended = run_program(arguments);
+    return ended.exit_code == 0 || !is_late(ended.err);
+  });
+  return ended;
+}
+
 support::ChildProcess start_program(const std::vector<std::string>& arguments,
                                     const std::string& output) {
   return support::ChildProcess(

@@ -16,6 +16,10 @@ struct Ended {
 
 // To its end, with a PATH that has the programs of this build. The first argument is the program.
 Ended run_program(const std::vector<std::string>& arguments);
+// Whether an error says that etcd missed the 0.3 s of a call, as it may on a busy machine.
+bool is_late(const std::string& error);
+// run_program() for a command of `fleet`, which runs again if it gave up because etcd was late.
+Ended run_fleet(const std::vector<std::string>& arguments);
 // In the background, with the same PATH, and with stdout and stderr in a file.
 support::ChildProcess start_program(const std::vector<std::string>& arguments,
                                     const std::string& output);

@@ -66,7 +66,7 @@ TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
 
   const auto copy = start_replicate(etcd.addresses(), "host-a", as("host-a", {"copy"}), pem("a"));
   const auto fleet = [&](const std::string& user) {
-    return run_program(replicate(etcd.addresses(), "x", as(user, {"fleet"})));
+    return run_fleet(replicate(etcd.addresses(), "x", as(user, {"fleet"})));
   };
   EXPECT_TRUE(eventually([&] { return fleet("operator").out.find("host-a") != std::string::npos; }))
       << read_file(pem("a"));

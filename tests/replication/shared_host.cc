@@ -1,5 +1,6 @@
 #include "tests/replication/shared_host.hh"
 
+#include <algorithm>
 #include <csignal>
 #include <filesystem>
 #include <fstream>
@@ -46,8 +47,10 @@ std::string SharedHost::log() const {
 void SharedHost::start() {
   std::vector<std::string> etcd;
   for (const auto& wire : wires_) etcd.push_back(wire->address());
-  std::vector<std::string> words{"serve",   "--ttl-ms",    "1000",     "--run-dir",
-                                 run_dir(), "--state-dir", state_dir()};
+  std::vector<std::string> words{"serve", "--run-dir", run_dir(), "--state-dir", state_dir()};
+  if (std::ranges::count(arguments_, "--ttl-ms") == 0) {
+    words.insert(words.end(), {"--ttl-ms", "1000"});
+  }
   words.insert(words.end(), arguments_.begin(), arguments_.end());
   replicator_.emplace(start_replicate(etcd, name_, words, dir_.path() + "/log"));
 }

@@ -87,7 +87,7 @@ TEST(SharedStore, AnEmptiedEtcdIsRefusedAndPutAgain) {
   EtcdCluster etcd(1);
   SharedHost a(etcd, "a");
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
-  ASSERT_EQ(etcd.connect()
+  ASSERT_EQ(etcd.connect_patiently()
                 ->commit({.guard = "/none", .guard_revision = 0, .removed = {"/vxs/"}, .puts = {}})
                 .outcome,
             replication::Committed::Outcome::kDone);
@@ -102,7 +102,7 @@ TEST(SharedStore, ADamagedJournalIsNotServedAndNotChanged) {
   ASSERT_TRUE(eventually([&] { return write(a, "/a", std::string(3000, 'x')); })) << a.log();
   ASSERT_TRUE(write(a, "/a", "1"));
   a.kill_all();
-  const auto client = etcd.connect();
+  const auto client = etcd.connect_patiently();
   const replication::Read journal{
       .from = replication::journal_prefix("shared"),
       .to = replication::end_of_prefix(replication::journal_prefix("shared"))};
@@ -154,7 +154,9 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
                         support::required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   };
   ASSERT_EQ(git(server, {"init", "--quiet", "--bare"}).exit_code, 0);
-  SharedHost a(etcd, "a");
+  // The store moves only when its writer resigns, also if a busy machine makes that one silent.
+  const std::vector<std::string> patient{"--ttl-ms", "10000"};
+  SharedHost a(etcd, "a", patient);
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
   ASSERT_TRUE(eventually([&] {
     return git(history(a), {"log", "-1", "--format=%s", "main"}).out.ends_with(" create /a 1\n");
@@ -166,7 +168,7 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
       {"OTHER_BOOT", dir.path() + "/boot"},
       {"OTHER_HOST", "machine-b"}};
   for (const auto& [name, value] : machine) setenv(name.c_str(), value.c_str(), 1);
-  SharedHost b(etcd, "b");
+  SharedHost b(etcd, "b", patient);
   for (const auto& [name, value] : machine) unsetenv(name.c_str());
 
   EXPECT_EQ(archive(a).err, "");
@@ -218,7 +220,12 @@ TEST(SharedStore, WhileEtcdIsFullAnswersWaitAndPeopleAreToldWhatToDo) {
       {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/a"}) + "2"});
   ASSERT_TRUE(eventually([&] { return a.log().find("etcdctl alarm disarm") != std::string::npos; }))
       << a.log();
-  const Ended bad = status(a);
+  // The status has the error of the newest call, for which etcd may have been late.
+  Ended bad;
+  eventually([&] {
+    bad = status(a);
+    return bad.out.find("space exceeded") != std::string::npos;
+  });
   EXPECT_EQ(bad.exit_code, 1) << bad.out << bad.err;
   EXPECT_THAT(bad.out, testing::ContainsRegex("etcd: +no quorum for [0-9]+ s: .*space exceeded"));
   EXPECT_THROW((void)client.reply(std::chrono::milliseconds(1)), support::WireError);
