@@ -41,6 +41,7 @@ Host::Host() {
 Host::~Host() {
   munmap(ahead_us_, sizeof *ahead_us_);
   if (const char* const keep = std::getenv("SCENE_KEEP")) {
+    daemon_->kill9();  // so that no file comes or goes while the history is copied
     std::error_code error;
     std::filesystem::copy(daemon_->history_dir(), std::string(keep) + "/history.git",
                           std::filesystem::copy_options::recursive, error);

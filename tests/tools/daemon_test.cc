@@ -52,6 +52,13 @@ class DaemonTest : public testing::Test {
     });
     return outcome;
   }
+  /// Waits until history has all that was done, because vxs waits for two seconds only.
+  void await_history() const {
+    EXPECT_TRUE(support::eventually([&] {
+      const auto daemon = nlohmann::json::parse(vxs({"--json", "status"}).out).at("daemon");
+      return daemon.value("history-lag", "") == "0";
+    }));
+  }
 
   std::optional<support::VxenstoredProcess> daemon_;
 };
@@ -67,7 +74,8 @@ TEST_F(DaemonTest, ShowsWhoWroteAndWhatFailed) {
   ASSERT_FALSE(two.call(support::kWrite, std::string("/tool/example\0b", 15)).is_error());
   ASSERT_EQ(one.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "EAGAIN");
 
-  const Outcome conflicts = eventually({"conflicts"});
+  await_history();
+  const Outcome conflicts = vxs({"conflicts"});
   EXPECT_THAT(conflicts.out, HasSubstr("READ /tool/example was no longer true: dom0 made Seq"));
   EXPECT_THAT(conflicts.out, HasSubstr(" write /tool/example"));
   EXPECT_THAT(conflicts.out, HasSubstr("pid=" + std::to_string(getpid())));
@@ -115,6 +123,7 @@ TEST_F(DaemonTest, ADaemonThatHangsOrDiedIsNamedAndTheHistoryIsShown) {
   EXPECT_THAT(died.err, HasSubstr("the last changes may be missing: no daemon answers at " +
                                   daemon_->socket_path()));
   daemon_->restart();
+  await_history();  // a stop waits five seconds for it, and one sync may take longer
   EXPECT_EQ(daemon_->terminate(), 0);
   EXPECT_EQ(vxs({"log"}).err, "") << "a stop in order leaves nothing out";
 }
@@ -193,7 +202,6 @@ TEST_F(DaemonTest, RemovesValuesFromTheWholeHistory) {
 
 // It read the configured directory, and found nothing wrong with another journal or with none.
 TEST_F(DaemonTest, Bug_FsckReadsTheJournalThatBelongsToTheState) {
-  namespace fs = std::filesystem;
   support::WireClient dom0(daemon_->socket_path());
   for (const char* value : {"first", "needle", "last"}) {
     ASSERT_FALSE(dom0.call(support::kWrite, zstrings({"/tool/example"}) + value).is_error());
@@ -204,10 +212,10 @@ TEST_F(DaemonTest, Bug_FsckReadsTheJournalThatBelongsToTheState) {
   EXPECT_THAT(asked.out, HasSubstr("in " + daemon_->journal_dir() + "\n"));
 
   const support::TempDir copy;
-  fs::copy(daemon_->state_dir(), copy.path(), fs::copy_options::recursive);
+  copy_from_daemon(daemon_->pid(), daemon_->state_dir(), copy.path());
   const std::string journal = copy.path() + "/journal";
   EXPECT_THAT(vxs({"--state-dir", copy.path(), "fsck"}).out, HasSubstr("none in " + journal));
-  fs::copy(daemon_->journal_dir(), journal);
+  copy_from_daemon(daemon_->pid(), daemon_->journal_dir(), journal);
   EXPECT_EQ(vxs({"--state-dir", copy.path(), "fsck"}).exit_code, 0);
   ASSERT_TRUE(damage(journal, "needle"));
   const Outcome damaged = vxs({"--state-dir", copy.path(), "fsck"});

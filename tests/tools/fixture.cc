@@ -1,9 +1,20 @@
 #include "tests/tools/fixture.hh"
 
+#include <signal.h>
+#include <sys/wait.h>
+
+#include <filesystem>
 #include <nlohmann/json.hpp>
 #include <sstream>
 
 namespace vxs::test {
+
+void copy_from_daemon(pid_t daemon, const std::string& from, const std::string& to) {
+  ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
+  ASSERT_EQ(::waitpid(daemon, nullptr, WUNTRACED), daemon);
+  std::filesystem::copy(from, to, std::filesystem::copy_options::recursive);
+  ASSERT_EQ(::kill(daemon, SIGCONT), 0);
+}
 
 std::vector<nlohmann::json> SampleTest::objects(const std::string& text) {
   std::vector<nlohmann::json> all;

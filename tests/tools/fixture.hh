@@ -2,6 +2,7 @@
 #pragma once
 
 #include <gtest/gtest.h>
+#include <sys/types.h>
 
 #include <map>
 #include <nlohmann/json_fwd.hpp>
@@ -14,9 +15,14 @@
 
 namespace vxs::test {
 
+/// Copies a directory of the daemon with this pid, which is a child of ours. The daemon stands
+/// still meanwhile, because its threads make and rename files there.
+void copy_from_daemon(pid_t daemon, const std::string& from, const std::string& to);
+
 class SampleTest : public testing::Test {
  public:
-  SampleTest() : repository_(dir_.path() + "/history.git") {
+  explicit SampleTest(const std::string& parent_dir = "/tmp")
+      : dir_(parent_dir), repository_(dir_.path() + "/history.git") {
     history_ = write_sample_history(repository_);
   }
 

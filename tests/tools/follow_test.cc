@@ -3,9 +3,9 @@
 
 #include <chrono>
 #include <fstream>
-#include <thread>
 
 #include "tests/support/child_process.hh"
+#include "tests/support/patience.hh"
 #include "tests/tools/fixture.hh"
 
 namespace vxs::test {
@@ -13,6 +13,9 @@ namespace {
 
 class FollowTest : public SampleTest {
  protected:
+  /// In memory, so that a disk that others fill is no part of the time that is measured.
+  FollowTest() : SampleTest("/dev/shm") {}
+
   [[nodiscard]] std::string printed() const {
     std::ifstream file(dir_.path() + "/out");
     return {std::istreambuf_iterator<char>(file), {}};
@@ -20,13 +23,8 @@ class FollowTest : public SampleTest {
   /// Waits until `text` was printed; the time that took.
   std::chrono::milliseconds wait_for(const std::string& text) const {
     const auto begin = std::chrono::steady_clock::now();
-    while (printed().find(text) == std::string::npos) {
-      if (std::chrono::steady_clock::now() - begin > std::chrono::seconds(20)) {
-        ADD_FAILURE() << "not printed: " << text << "\n" << printed();
-        break;
-      }
-      std::this_thread::sleep_for(std::chrono::milliseconds(10));
-    }
+    const auto is_printed = [&] { return printed().find(text) != std::string::npos; };
+    EXPECT_TRUE(support::eventually(is_printed)) << "not printed: " << text << "\n" << printed();
     return std::chrono::duration_cast<std::chrono::milliseconds>(std::chrono::steady_clock::now() -
                                                                  begin);
   }

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <cstdlib>
-#include <filesystem>
 #include <future>
 #include <nlohmann/json.hpp>
 
@@ -75,8 +74,13 @@ TEST_F(LiveTest, WaitKnowsAVmThatIsStillToCome) {
 
 TEST_F(LiveTest, WaitGivesUpAfterItsTime) {
   ASSERT_EQ(write(client_, "/tool/x", "1"), "");
-  const Outcome outcome = vxs({"wait", "/tool/x = 2", "--timeout", "1s"});
-  EXPECT_EQ(outcome.exit_code, 1);
+  Outcome outcome;
+  // On a busy machine the second may be over before the daemon's first answer, and vxs says so.
+  (void)support::eventually([&] {
+    outcome = vxs({"wait", "/tool/x = 2", "--timeout", "1s"});
+    EXPECT_EQ(outcome.exit_code, 1);
+    return outcome.err.find("the daemon does not answer") == std::string::npos;
+  });
   EXPECT_THAT(outcome.err, HasSubstr("/tool/x = 1"));
   EXPECT_EQ(vxs({"wait", "/tool/x != 2"}).exit_code, 0);
   EXPECT_EQ(vxs({"wait", "!/tool/y"}).exit_code, 0);
@@ -175,7 +179,7 @@ TEST_F(LiveTest, RestoreTakesNoOtherHostsHistory) {
   await_history("/tool/a", "1");
   const support::TempDir dir;
   const std::string copy = dir.path() + "/history.git";
-  std::filesystem::copy(daemon_.history_dir(), copy, std::filesystem::copy_options::recursive);
+  copy_from_daemon(daemon_.pid(), daemon_.history_dir(), copy);
   ASSERT_FALSE(client_.call(support::kRm, zstrings({"/tool/a"})).is_error());
   const Outcome outcome =
       vxs({"--repository", copy, "restore", "/tool/a", "--at", "now", "--apply"});

@@ -6,7 +6,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { openPage, startBrowser, startDaemon, startServer } from './support.mjs';
+import { openPage, patienceMs, startBrowser, startDaemon, startServer } from './support.mjs';
 
 const dir = process.env.BARS_DIR; // with state/history.git
 const isLong = process.env.VXS_BARS !== undefined;
@@ -139,12 +139,13 @@ test('the first picture is there in half a second', async () => {
   for (let i = 0; i < (isLong ? 20 : 2); ++i) {
     const context = await browser.newContext();
     const page = await context.newPage();
+    page.setDefaultTimeout(patienceMs);
     await page.goto(`${server.origin}/icon.svg`); // starts the browser's process for it
     await page.addInitScript(noteFirstPicture);
     // This process has the browser below it, and the server with its answers.
     const before = (await familyMs(process.pid)) + (await answersMs());
     await page.goto(server.address);
-    const picture = await page.waitForFunction(() => globalThis.firstPicture, null, { polling: 100, timeout: 300_000 });
+    const picture = await page.waitForFunction(() => globalThis.firstPicture, null, { polling: 100 });
     costs.push((await familyMs(process.pid)) + (await answersMs()) - before);
     times.push(await picture.jsonValue());
     await context.close();
@@ -201,8 +202,8 @@ test('an idle page costs nothing, and the server little memory', async () => {
     most = Math.max(most, (await Promise.all(all.map(ownMiB))).reduce((sum, each) => sum + each, 0));
     await sleep(50);
   }
-  for (let tries = 0; tries < 600 && (await childrenOf(server.pid)).length !== 1; ++tries) await sleep(100);
-  const readers = await childrenOf(server.pid);
+  let readers;
+  for (let tries = 0; (readers = await childrenOf(server.pid)).length !== 1 && tries < 600; ++tries) await sleep(100);
   assert.equal(readers.length, 1, 'what waits for the next change');
   const answers = await answersMs();
   const asked = [];

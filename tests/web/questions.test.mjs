@@ -26,6 +26,8 @@ async function onPage(path, steps) {
 async function lineOf(vm) {
   const line = page.locator('.lane.vm', { hasText: vm }).first();
   await page.locator('.lane.vm').first().waitFor();
+  // The numbers of the toolbar end in + until all lines have come.
+  await page.locator('.toolbar small', { hasText: '+' }).first().waitFor({ state: 'detached' });
   for (let top = 0; (await line.count()) === 0 && top < 10_000; top += 400) {
     await page.locator('.view').evaluate((view, to) => view.scrollTo(0, to), top);
     await page.waitForTimeout(100);

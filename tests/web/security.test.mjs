@@ -8,7 +8,7 @@ import net from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { openPage, startBrowser, startDaemon, startServer } from './support.mjs';
+import { openPage, patienceMs, startBrowser, startDaemon, startServer } from './support.mjs';
 
 const run = promisify(execFile);
 const hostile = '<img src=x onerror=document.title="owned">';
@@ -45,6 +45,7 @@ before(async () => {
   await write(`/tool/${'x'.repeat(200)}`, hostile.repeat(20));
   await write('/tool/turned', 'ab\u202Ecd\u0007');
   await makeConflict(`/tool/${'x'.repeat(200)}`, hostile);
+  await daemon.settle();
   server = await startServer([], daemon.environment);
   browser = await startBrowser();
   page = await openPage(browser, server);
@@ -133,6 +134,15 @@ function status(path, headers, method = 'GET') {
   });
 }
 
+/// Asks that vxs refuses a question with this status. An answer that takes five seconds has begun with 200 and an
+/// empty line, so that only its last line tells of the error.
+async function assertRefused(path, code, headers) {
+  const response = await fetch(`${server.origin}${path}`, { headers });
+  const text = await response.text();
+  assert.equal(response.status, text.startsWith('\n') ? 200 : code, path);
+  assert.ok(JSON.parse(text).error, path);
+}
+
 test('wrong Host, no token, another origin, a POST', async () => {
   const Authorization = `Bearer ${server.token}`;
   assert.equal(await status('/api/status', { Authorization }), 200);
@@ -144,8 +154,8 @@ test('wrong Host, no token, another origin, a POST', async () => {
   assert.equal(await status('/api/status', { Authorization, Origin: 'https://evil.example' }), 403);
   assert.equal(await status('/api/status', { Authorization }, 'POST'), 405);
   assert.equal(await status('/api/restore?path=/&at=1', { Authorization }), 400);
-  assert.equal(await status('/api/log?path=/none', { Authorization }), 404);
-  assert.equal(await status('/api/log?since=nonsense', { Authorization }), 400);
+  await assertRefused('/api/log?path=/none', 404, { Authorization });
+  await assertRefused('/api/log?since=nonsense', 400, { Authorization });
   assert.equal(await status('/../../etc/passwd', {}), 404);
   assert.equal(await status('/', {}, 'HEAD'), 200);
 });
@@ -154,6 +164,7 @@ test('another page of the browser reads nothing', async () => {
   const other = http.createServer((_, response) => response.end('<title>other</title>')).listen(0, '127.0.0.1');
   await once(other, 'listening');
   const foreign = await browser.newPage();
+  foreign.setDefaultTimeout(patienceMs);
   await foreign.goto(`http://127.0.0.1:${other.address().port}/`);
   const read = await foreign.evaluate(
     (origin) => fetch(`${origin}/`).then(
@@ -169,6 +180,7 @@ test('another page of the browser reads nothing', async () => {
 
 test('without its token the page says what to do', async () => {
   const stranger = await browser.newPage();
+  stranger.setDefaultTimeout(patienceMs);
   await stranger.goto(server.origin);
   await stranger.getByText('Open the whole address').waitFor();
   await stranger.close();
@@ -176,6 +188,7 @@ test('without its token the page says what to do', async () => {
 
 test('when the server ends the page says so, and finds the next one', async () => {
   const { port } = new URL(server.origin);
+  await page.locator('.change').first().waitFor();
   assert.equal(await server.stop(), 0);
   await page.locator('.state.lost').waitFor();
   assert.ok((await page.locator('.change').count()) > 0, 'what was there stays');

@@ -12,7 +12,10 @@ if (!build) throw new Error('VXS_BUILD_DIR is not set: run tests/web/run');
 /// `run` puts it into the build directory, so that the sources stay as they are.
 const { chromium } = createRequire(`${build}/tests/web/npm/`)('playwright-core');
 
-/// A daemon with all that it has in `dir`. {environment, pid, write(path, value), stop()}
+/// How long a test waits for what is to come. The machine may have much to do, and `vxs web` lets all others go first.
+export const patienceMs = Number(process.env.VXS_PAGE_PATIENCE_MS ?? 300_000);
+
+/// A daemon with all that it has in `dir`. {environment, pid, write(path, value), settle(), stop()}
 export async function startDaemon(dir) {
   const environment = { ...process.env, XENSTORED_RUNDIR: dir, XENSTORED_PATH: `${dir}/socket` };
   const child = spawn(`${build}/daemon/vxenstored`, ['--no-fork', '--xen', 'off', '--pid-file', `${dir}/pid`], {
@@ -33,6 +36,16 @@ export async function startDaemon(dir) {
     environment,
     pid: child.pid,
     write,
+    /// Waits until history has all that was done, because vxs waits for two seconds only.
+    async settle() {
+      for (const until = performance.now() + patienceMs; ; await sleep(100)) {
+        // An error has the output, too.
+        const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', 'status'], { env: environment })
+          .catch((error) => error);
+        if (JSON.parse(stdout).daemon['history-lag'] === '0') return;
+        if (performance.now() > until) throw new Error(`history does not come: ${stdout}`);
+      }
+    },
     async stop() {
       child.kill('SIGTERM');
       if (child.exitCode === null) await once(child, 'exit');
@@ -76,7 +89,7 @@ export const startBrowser = () =>
 export async function openPage(browser, server, { path = '', ...options } = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 720 }, timezoneId: 'UTC', ...options });
   const page = await context.newPage();
-  page.setDefaultTimeout(Number(process.env.VXS_PAGE_PATIENCE_MS ?? 300_000)); // the machine may have much to do
+  page.setDefaultTimeout(patienceMs);
   page.faults = [];
   page.on('pageerror', (error) => page.faults.push(String(error)));
   page.on('console', (message) => {

@@ -205,7 +205,7 @@ TEST_P(LosingJournals, Bug_TriesOfASickDiskDoNotEatTheBudget) {
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 100; ++i) ASSERT_FALSE(w.journal->probe());
   env.clear_faults();
-  ASSERT_TRUE(w.journal->probe());
+  ASSERT_TRUE(w.resumes());
   ASSERT_TRUE(w.commit());
   ASSERT_TRUE(w.wait_safe());
   EXPECT_LT(w.journal->bytes(), 2 * w.options.segment_bytes);
@@ -245,7 +245,7 @@ TEST_P(LosingJournals, ALostRecordDoesNotReturn) {
     for (const bool is_well : {false, true}) {
       if (is_well) {
         env.clear_faults();
-        ASSERT_TRUE(w.journal->probe());
+        ASSERT_TRUE(w.resumes());
         w.options.lost.reset();  // the journal says it itself now
       }
       env.freeze();

@@ -136,7 +136,7 @@ TEST_P(JournalModes, AFullBudgetIsEnospcUntilACheckpointAndHistoryFreeSegments) 
   ASSERT_TRUE(w.checkpoint());
   EXPECT_FALSE(w.journal->probe()) << "history still needs the segments";
   w.journal->history_done(full);
-  EXPECT_TRUE(w.journal->probe());
+  EXPECT_TRUE(w.resumes());
   EXPECT_LT(w.journal->bytes(), w.options.budget_bytes);
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(w.commit());
   ASSERT_TRUE(w.wait_safe());
@@ -157,7 +157,7 @@ TEST_P(JournalModes, AFullBudgetThatIsRaisedTakesRecordsAgain) {
   w.journal->raise_budget(w.options.segment_bytes);
   EXPECT_FALSE(w.journal->probe()) << "it does not become less";
   w.journal->raise_budget(8 * w.options.segment_bytes);
-  EXPECT_TRUE(w.journal->probe());
+  EXPECT_TRUE(w.resumes());
   EXPECT_TRUE(w.commit(3, 200));
   EXPECT_TRUE(w.wait_safe());
   EXPECT_GT(w.journal->bytes(), w.options.budget_bytes);

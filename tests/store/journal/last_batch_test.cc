@@ -33,7 +33,7 @@ class LastBatch : public RecoveryTest {
   void expect_kept(Workload& w) {
     ASSERT_TRUE(w.open()) << w.error.message;
     if (w.journal->failing()) {
-      ASSERT_TRUE(w.journal->probe());
+      ASSERT_TRUE(w.resumes());
     }
     ASSERT_EQ(w.journal->safe_seq(), kWritten);
     ASSERT_TRUE(w.commit());

@@ -326,7 +326,7 @@ TEST_F(RecoveryTest, AFullOrReadOnlyDiskAtTheStartOpensFailingAndResumes) {
         EXPECT_EQ(refused.error().code, code);
         EXPECT_FALSE(w.journal->probe());
         env.clear_faults();
-        EXPECT_TRUE(w.journal->probe());
+        EXPECT_TRUE(w.resumes());
         EXPECT_FALSE(w.journal->failing());
         ASSERT_TRUE(w.commit());
         ASSERT_TRUE(w.wait_safe());

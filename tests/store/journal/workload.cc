@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "store/journal/record_codec.hh"
+#include "tests/support/patience.hh"
 
 namespace vxs::store::test {
 
@@ -195,6 +196,11 @@ bool Workload::wait_safe() {
   }
   note_safe();
   return true;
+}
+
+bool Workload::resumes() {
+  const auto probe = [this] { return journal->probe(); };
+  return options.durability == Durability::kDisk ? support::eventually(probe) : probe();
 }
 
 bool Workload::checkpoint() {

@@ -48,6 +48,9 @@ class Workload {
   /// kDisk: waits until all is safe, or some is lost. kQuorum: the quorum has all. True if all is
   /// safe.
   bool wait_safe();
+  /// A probe that is to succeed. kDisk: asks until it does, because probe() waits only a tenth of a
+  /// second for the sync thread.
+  [[nodiscard]] bool resumes();
   /// Writes a checkpoint of tree and system now, tells the journal.
   bool checkpoint();
   /// `system` is what it was when the journal's last record was appended.
