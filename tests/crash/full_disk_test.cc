@@ -153,6 +153,7 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
   // journal kept much for it: when that goes there is room, and history goes on for a while. So
   // the writes are repeated until history has rested from their first to their last.
   std::string head;
+  std::string head_after;
   auto slowest = slow_write();
   for (bool rested = false; !rested;) {
     ASSERT_LT(Clock::now(), until) << daemon_->output();
@@ -160,10 +161,11 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
     rested = history() == "resting";
     head = main_head(daemon_->history_dir());
     for (int i = 0; i < 20'000; i += 100) slowest = std::min(slowest, slow_write());
+    head_after = main_head(daemon_->history_dir());
     rested = rested && history() == "resting" && times_said(kGoesOn) == goes_on;
   }
   EXPECT_LT(slowest, 10 * alone + 2ms);
-  EXPECT_EQ(main_head(daemon_->history_dir()), head) << "history was written";
+  EXPECT_EQ(head_after, head) << "history was written";
 
   mount_.empty();
   while (history() != "ok" ||
