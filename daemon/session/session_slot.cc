@@ -112,10 +112,10 @@ void SessionSlot::publish(const Progress& progress) noexcept {
                                          .handled = progress.handled,
                                          .out_begin = std::max(progress.out_begin, output_.begin()),
                                          .out_end = progress.out_end,
-                                         .out_origin = output_.origin(),
+                                         .out_origin = output_.origin_,
                                          .log_begin = std::max(progress.log_begin, log_.begin()),
                                          .log_end = progress.log_end,
-                                         .log_origin = log_.origin()});
+                                         .log_origin = log_.origin_});
   output_.published();
   log_.published();
   if (log_.touched_ > 0) log_.forget_dead();

@@ -22,6 +22,19 @@ constexpr std::uint64_t pages(std::uint64_t size) noexcept {
 
 }  // namespace
 
+std::uint64_t SessionStream::published_end() const noexcept {
+  return session_layout::published(*control_).*words_.end;
+}
+
+void SessionStream::published() noexcept {
+  begin_ = session_layout::published(*control_).*words_.begin;
+}
+
+std::string_view SessionStream::view(std::uint64_t from, std::uint64_t to) const noexcept {
+  assert(begin() <= from && from <= to && to <= end());
+  return {memory_ + (from - origin_), to - from};
+}
+
 bool SessionStream::dead() const noexcept {
   const Set& set = session_layout::published(*control_);
   const std::uint64_t used = words_.sent != nullptr ? control_->*words_.sent : set.*words_.begin;

@@ -39,16 +39,11 @@ class SessionStream {
   [[nodiscard]] std::uint64_t begin() const noexcept { return begin_; }
   [[nodiscard]] std::uint64_t end() const noexcept { return end_; }
   [[nodiscard]] std::uint64_t size() const noexcept { return end_ - begin_; }
-  [[nodiscard]] std::uint64_t published_end() const noexcept {
-    return session_layout::published(*control_).*words_.end;
-  }
+  [[nodiscard]] std::uint64_t published_end() const noexcept;
   /// Everything, published or not.
   [[nodiscard]] std::string_view view() const noexcept { return view(begin_, end_); }
   /// REQUIRES: begin() <= from <= to <= end().
-  [[nodiscard]] std::string_view view(std::uint64_t from, std::uint64_t to) const noexcept {
-    assert(begin() <= from && from <= to && to <= end());
-    return {memory_ + (from - origin_), to - from};
-  }
+  [[nodiscard]] std::string_view view(std::uint64_t from, std::uint64_t to) const noexcept;
 
   /// Adds `bytes`, and `more` behind them, at the end; they are not published yet. Neither are of
   /// this stream. False, and nothing changed: no memory, or more than the limit.
@@ -83,12 +78,11 @@ class SessionStream {
   [[nodiscard]] std::uint64_t region() const noexcept {
     return limit_ * session_layout::kRegionFactor;
   }
-  [[nodiscard]] std::uint64_t origin() const noexcept { return origin_; }
   [[nodiscard]] bool dead() const noexcept;
   /// Takes what is published for all there is.
   void restore() noexcept;
   /// The published set was changed.
-  void published() noexcept { begin_ = session_layout::published(*control_).*words_.begin; }
+  void published() noexcept;
   [[nodiscard]] bool make_room(std::uint64_t count);
   [[nodiscard]] bool reserve(std::uint64_t size);
   void move_to_front() noexcept;
