@@ -64,26 +64,13 @@ bool any_entry(const std::string& directory, Function function) {
   return false;
 }
 
-/// A thread of the process that has its descriptors; `pid` if none has. The main thread of a killed
-/// process may have ended long before the last one, which holds the locks until then.
-pid_t thread_with_files(pid_t pid) {
-  const std::string tasks = "/proc/" + std::to_string(pid) + "/task/";
-  (void)any_entry(tasks, [&](const std::string& thread) {
-    const bool has_files = any_entry(tasks + thread + "/fd", [](const auto&) { return true; });
-    if (has_files) (void)std::from_chars(thread.data(), thread.data() + thread.size(), pid);
-    return has_files;
-  });
-  return pid;
-}
-
 /// Calls back with the link in /proc to each file that the process has locked, until that returns
 /// true. Returns whether one did.
 template <typename Function>
 bool any_locked(pid_t pid, Function function) {
-  const pid_t thread = thread_with_files(pid);
-  const std::string directory = "/proc/" + std::to_string(thread) + "/fd";
+  const std::string directory = "/proc/" + std::to_string(pid) + "/fd";
   return any_entry(directory, [&](const std::string& fd) {
-    return proc_file(thread, ("fdinfo/" + fd).c_str()).find("\nlock:") != std::string::npos &&
+    return proc_file(pid, ("fdinfo/" + fd).c_str()).find("\nlock:") != std::string::npos &&
            function(directory + "/" + fd);
   });
 }

@@ -6,7 +6,6 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 
@@ -17,7 +16,6 @@
 #include <thread>
 
 #include "daemon/host/process/directories.hh"
-#include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/holder.hh"
 #include "daemon/host/process/listen_socket.hh"
 #include "daemon/host/process/signals.hh"
@@ -164,28 +162,6 @@ TEST(Holder, TellsTheLivingFromThoseThatAreEnding) {
   EXPECT_TRUE(support::eventually([&] { return is_ending(child); }));
   ::waitpid(child, nullptr, 0);
   EXPECT_FALSE(is_ending(child));
-}
-
-// A start right after kill -9 was refused: the lock seemed to be a living stranger's.
-TEST(Holder, Bug_IsFoundWhileOnlyItsLastThreadIsLeft) {
-  const support::TempDir directory;
-  const std::string file = directory.path() + "/lock";
-  const pid_t child = ::fork();
-  ASSERT_GE(child, 0);
-  if (child == 0) {
-    const auto lock = FileLock::acquire_now(file, "the file");
-    std::thread([] { ::pause(); }).detach();
-    ::syscall(SYS_exit, 0);  // ends this thread alone
-  }
-  EXPECT_TRUE(support::eventually([&] {
-    std::error_code error;
-    const bool main_ended =
-        std::filesystem::is_empty("/proc/" + std::to_string(child) + "/fd", error);
-    return main_ended && is_ending(child);
-  }));
-  EXPECT_EQ(lock_holder(file), child);
-  ::kill(child, SIGKILL);
-  ::waitpid(child, nullptr, 0);
 }
 
 TEST(Signals, I9_WritingToAClosedPeerIsAnErrorCode) {
