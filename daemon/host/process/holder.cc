@@ -140,7 +140,9 @@ bool handles(pid_t pid, int signal) {
 
 bool HolderPatience::wait_for(pid_t pid) {
   if (++waits_ > kWaitsMax) return false;
-  if (!is_ending(pid) && ++waits_for_living_ > kWaitsForLivingMax) return false;
+  // /proc shows no files of a killed process whose last thread still holds them.
+  const bool lives = pid > 0 && !is_ending(pid);
+  if (lives && ++waits_for_living_ > kWaitsForLivingMax) return false;
   std::this_thread::sleep_for(kPause);
   return true;
 }

@@ -30,8 +30,8 @@ namespace vxs::process {
 [[nodiscard]] bool handles(pid_t pid, int signal);
 
 /// Decides how long a second instance waits for the first: up to ten seconds for one that is
-/// ending (kill -9 and an immediate restart must work), else a tenth of a second, in case the
-/// signal is only just on its way.
+/// ending or cannot be seen (pid 0), so that a start right after kill -9 works. Else a tenth of a
+/// second, in case the signal is only just on its way.
 class HolderPatience {
  public:
   /// Sleeps a little and returns true if it is worth another try; false: the holder stays.

@@ -6,6 +6,7 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 
@@ -16,6 +17,7 @@
 #include <thread>
 
 #include "daemon/host/process/directories.hh"
+#include "daemon/host/process/file_lock.hh"
 #include "daemon/host/process/holder.hh"
 #include "daemon/host/process/listen_socket.hh"
 #include "daemon/host/process/signals.hh"
@@ -162,6 +164,26 @@ TEST(Holder, TellsTheLivingFromThoseThatAreEnding) {
   EXPECT_TRUE(support::eventually([&] { return is_ending(child); }));
   ::waitpid(child, nullptr, 0);
   EXPECT_FALSE(is_ending(child));
+}
+
+// A start right after kill -9 was refused, because the lock seemed to be a living stranger's.
+TEST(Holder, Bug_IsWaitedForWhileOnlyItsLastThreadIsLeft) {
+  const support::TempDir directory;
+  const std::string file = directory.path() + "/lock";
+  const pid_t child = ::fork();
+  ASSERT_GE(child, 0);
+  if (child == 0) {
+    const auto lock = FileLock::acquire_now(file, "the file");
+    std::thread([] {
+      std::this_thread::sleep_for(std::chrono::seconds(2));
+      ::_exit(0);
+    }).detach();
+    ::syscall(SYS_exit, 0);  // ends this thread alone
+  }
+  EXPECT_TRUE(support::eventually([&] { return is_ending(child); }));
+  const auto lock = FileLock::acquire(file, "the file");
+  EXPECT_TRUE(lock) << lock.error().text;
+  ::waitpid(child, nullptr, 0);
 }
 
 TEST(Signals, I9_WritingToAClosedPeerIsAnErrorCode) {
