@@ -23,7 +23,8 @@ class Trouble {
     }
     if (what.empty()) return said_.clear();
     if (said_.empty()) since_ = since;
-    if (said_.size() < kMostCauses && said_.insert(what).second) {
+    const std::string cause = what.substr(what.find(": ") + 1);  // without the member's address
+    if (said_.size() < kMostCauses && said_.insert(cause).second) {
       spdlog::warn("nothing is copied: {}", what);
     }
   }
