@@ -109,11 +109,11 @@ class Unread : public Abuse {
     return count;
   }
 
-  /// The writes of the first second with more than `least`, or of the last one that was tried. A
+  /// The writes of the first second with more than `least`, or of the fifth. A
   /// guest that is held has no such second, and a busy machine takes only some seconds away.
   int writes_of_a_good_second(FakeGuest& guest, int least) {
     int count = 0;
-    eventually([&] { return (count = writes_of(guest, seconds(1))) > least; });
+    eventually([&] { return (count = writes_of(guest, seconds(1))) > least; }, seconds(5));
     return count;
   }
 

@@ -80,6 +80,7 @@ TEST_F(Large, B5_B6_AHundredThousandChildren) {
   const double last = cost_to_create(client, at("/many"), kChildren - 2000, 2000);
   std::printf("%.1f us per child at first, %.1f us behind %u\n", few / 2000 * 1e6,
               last / 2000 * 1e6, kChildren);
+  EXPECT_GT(few, 0) << "the kernel does not say what a thread has worked";
   EXPECT_LT(last, 20 * few + 0.5) << "cost of one more child grows with their number";
   EXPECT_LT(first, 120.0);
 

@@ -8,6 +8,7 @@
 
 #include "tests/crash/repository.hh"
 #include "tests/crash/store_dump.hh"
+#include "tests/support/disk_watch.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -186,10 +187,10 @@ TEST_P(Recovery, AfterCleanStop_WhatWasDoneWasAnswered) {
     auto one = client();
     one.send({.type = support::kWrite, .req_id = 1, .tx_id = 0, .payload = zstrings({path}) + "v"});
     std::this_thread::sleep_for(std::chrono::microseconds(300 * i));
-    const auto began = std::chrono::steady_clock::now();
+    const support::DiskWatch disk(daemon_.dir());
     stop_cleanly();
-    // A stop waits for the disk twice, for two seconds each, and then leaves without an answer.
-    const bool gave_up = std::chrono::steady_clock::now() - began >= std::chrono::seconds(4);
+    // A stop waits some seconds for the disk, and then leaves without an answer.
+    const bool gave_up = GetParam().durability == "disk" && disk.saw_a_stall();
     bool answered = false;
     try {
       answered = one.receive().has_value();

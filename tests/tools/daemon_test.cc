@@ -109,6 +109,8 @@ TEST_F(DaemonTest, LogShowsWhatWasDoneJustBefore) {
 }
 
 TEST_F(DaemonTest, ADaemonThatHangsOrDiedIsNamedAndTheHistoryIsShown) {
+  // In memory, because a stop waits five seconds for history, and one sync may take longer.
+  daemon_.emplace(support::VxenstoredOptions{.parent_dir = "/dev/shm"});
   (void)eventually({"log"});
   ASSERT_EQ(::kill(daemon_->pid(), SIGSTOP), 0);
   const Outcome hangs = vxs({"log"});
@@ -123,7 +125,6 @@ TEST_F(DaemonTest, ADaemonThatHangsOrDiedIsNamedAndTheHistoryIsShown) {
   EXPECT_THAT(died.err, HasSubstr("the last changes may be missing: no daemon answers at " +
                                   daemon_->socket_path()));
   daemon_->restart();
-  await_history();  // a stop waits five seconds for it, and one sync may take longer
   EXPECT_EQ(daemon_->terminate(), 0);
   EXPECT_EQ(vxs({"log"}).err, "") << "a stop in order leaves nothing out";
 }

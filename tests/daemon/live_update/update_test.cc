@@ -2,12 +2,12 @@
 #include <gmock/gmock.h>
 #include <signal.h>
 
-#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <thread>
 
 #include "tests/daemon/live_update/update_fixture.hh"
+#include "tests/support/disk_watch.hh"
 
 namespace vxs::test {
 namespace {
@@ -164,16 +164,13 @@ TEST_F(LiveUpdateDisk, H5_WhatTheDiskHoldsBackIsFinishedFirst) {
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
   for (int i = 0; i < 3; ++i) {
+    const support::DiskWatch disk(supervisor.dir());
     Asking asking(supervisor.dir(), {next});
-    std::chrono::steady_clock::duration longest{};
-    for (int k = 0; k < 50; ++k) {
-      const auto before = std::chrono::steady_clock::now();
-      ASSERT_EQ(write(one, "/a", std::to_string(k)), "");
-      longest = std::max(longest, std::chrono::steady_clock::now() - before);
-    }
+    for (int k = 0; k < 50; ++k) ASSERT_EQ(write(one, "/a", std::to_string(k)), "");
     Result result{.code = asking.end(), .output = asking.output()};
     // The daemon waits two seconds for a write that the disk holds back, and then refuses.
-    if (longest >= 2s && result.output.find("did not become safe in time") != std::string::npos) {
+    if (disk.saw_a_stall() &&
+        result.output.find("did not become safe in time") != std::string::npos) {
       result = update({next});
     }
     EXPECT_EQ(result.code, 0) << result.output;

@@ -385,7 +385,7 @@ TEST(Supervisor, WaitsLongerAndLongerBetweenStartsThatFail) {
   const auto begin = std::chrono::steady_clock::now();
   client.send(Ask::kDie, SIGKILL);
   // At 0, 10, 30, 70, 150, 310, 630 and every 400 ms from then on, or later on a busy machine.
-  ASSERT_TRUE(eventually([&] { return supervised.starts() >= 11; }));
+  ASSERT_TRUE(eventually([&] { return supervised.starts() >= 11; }, milliseconds(20'000)));
   EXPECT_GE(std::chrono::steady_clock::now() - begin, milliseconds(1830));
   supervised.fail_with(std::nullopt);
   EXPECT_EQ(client.ask(Ask::kPing, 2), 2U);

@@ -1,0 +1,45 @@
+// Tells a slow disk from a daemon that is slow by its own fault.
+#pragma once
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <chrono>
+#include <string>
+#include <thread>
+
+namespace vxs::support {
+
+// Syncs a file of its own in a directory again and again, for as long as it lives.
+class DiskWatch {
+ public:
+  explicit DiskWatch(const std::string& directory)
+      : thread_([this, directory](const std::stop_token& stop) { run(directory, stop); }) {}
+
+  // Whether a sync took a second or more, or has taken that long by now.
+  [[nodiscard]] bool saw_a_stall() const { return is_late() || was_late_; }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  [[nodiscard]] bool is_late() const {
+    return Clock::now() - began_.load() >= std::chrono::seconds(1);
+  }
+  void run(const std::string& directory, const std::stop_token& stop) {
+    const int file = ::open(directory.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    while (!stop.stop_requested()) {
+      if (::write(file, "x", 1) == 1) (void)::fdatasync(file);
+      if (is_late()) was_late_ = true;
+      began_ = Clock::now();
+      std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    }
+    ::close(file);
+  }
+
+  std::atomic<Clock::time_point> began_ = Clock::now();
+  std::atomic<bool> was_late_ = false;
+  std::jthread thread_;
+};
+
+}  // namespace vxs::support
