@@ -158,25 +158,16 @@ Latency Abuse::latency(FrameClient& client, const std::string& path, int samples
 void Abuse::demand_short_waits() {
   constexpr int kReads = kMeasures ? 2000 : 100;
   const int factor = std::getenv("VXS_BARS") != nullptr ? 1 : 10;
-  const microseconds p99_limit = factor * milliseconds(2);
-  const microseconds longest_limit = factor * milliseconds(10);
-  // A READ also looks long when a guest's thread loses its processor while it has the machine's
-  // lock, or when the reader loses its own while the daemon works for others.
-  const int rounds = kMeasures && factor != 1 ? kRounds : 1;
   const std::pair<FrameClient*, std::string> readers[] = {{&dom0(), home(kGood, "/key")},
                                                           {&good(), "key"}};
   for (const auto& [reader, path] : readers) {
-    Latency beside = latency(*reader, path, kReads);
-    for (int round = 1;
-         round < rounds && (beside.p99 >= p99_limit || beside.longest >= longest_limit); ++round) {
-      beside = latency(*reader, path, kReads);
-    }
+    const Latency beside = latency(*reader, path, kReads);
     std::printf("  %s: median %ld us, p99 %ld, longest %ld\n", reader == &dom0() ? "dom0" : "guest",
                 static_cast<long>(beside.median.count()), static_cast<long>(beside.p99.count()),
                 static_cast<long>(beside.longest.count()));
     if (!kMeasures) continue;
-    EXPECT_LT(beside.p99, p99_limit);
-    EXPECT_LT(beside.longest, longest_limit);
+    EXPECT_LT(beside.p99, factor * milliseconds(2));
+    EXPECT_LT(beside.longest, factor * milliseconds(10));
   }
 }
 

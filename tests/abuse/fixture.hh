@@ -81,8 +81,8 @@ class Abuse : public testing::Test {
   /// `memory_bound` bytes. A WireError ends the acts. How many there were.
   long beside(const std::function<void()>& act, long memory_bound = kMemoryBound);
 
-  /// READs of dom0 and of the good guest, now: a p99 below 2 ms, and none of 10 ms. Ten times that,
-  /// in the best of some rounds, unless VXS_BARS=1.
+  /// READs of dom0 and of the good guest, now: a p99 below 2 ms, and none of 10 ms. Ten times that
+  /// unless VXS_BARS=1.
   void demand_short_waits();
 
   /// What the daemon may grow by whatever one guest does (docs/abuse.md).

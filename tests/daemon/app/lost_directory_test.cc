@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <signal.h>
 #include <stdio.h>
 
 #include <cerrno>
@@ -78,16 +77,11 @@ TEST_P(LostDirectory, OfTheJournalIsMadeAgainWithTheState) {
   std::size_t times = 0;
   for (const bool whole : {true, false, true}) {
     SCOPED_TRACE(whole ? "the directory" : "what is in it, but for the lock");
-    // The daemon stands still, so that it does not write a journal which is then removed as well.
-    const pid_t daemon = daemon_->daemon();
-    ASSERT_GT(daemon, 0);
-    ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
     if (whole) support::remove_in_use(daemon_->journal_dir());
     for (const auto& entry :
          whole ? fs::directory_iterator() : fs::directory_iterator(daemon_->journal_dir())) {
       if (entry.path().filename() != ".lock") support::remove_in_use(entry.path());
     }
-    ASSERT_EQ(::kill(daemon, SIGCONT), 0);
     ASSERT_EQ(write(*client_, "/meanwhile", std::to_string(times)), "");
     ASSERT_TRUE(says(kAgain, ++times));
     ASSERT_EQ(write(*client_, "/after", std::to_string(times)), "");
