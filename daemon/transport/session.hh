@@ -40,7 +40,7 @@ class Session {
 
   /// Whether there are bytes behind the last request that was begun.
   [[nodiscard]] bool has_input() const noexcept;
-  /// What these bytes begin with. The payload is valid until the slot receives more.
+  /// Decodes the first frame of that input. Its payload is valid until the slot receives more.
   [[nodiscard]] protocol::DecodeResult next_frame() const noexcept;
   /// Whether next_frame() needs no more bytes: it is a whole request, or one that is too long.
   [[nodiscard]] bool has_request() const noexcept;

@@ -13,7 +13,7 @@
 namespace vxs::replication {
 namespace {
 
-/// Says each cause of a trouble once, because the first may be a mere timeout, and when it is over.
+/// Logs each cause of a trouble once, because the first may be a mere timeout. Logs its end too.
 class Trouble {
  public:
   /// `since`: when it began, if `what` says that there is one.

@@ -297,7 +297,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   std::atomic<bool> stop = false;
   std::atomic<bool> has_made = false;
   std::atomic<bool> killed = false;
-  // Of the nodes that it made before the kill, because later ones wait a minute for their commit.
+  // The last node that the guest made before the kill. Later ones wait a minute for their commit.
   std::string newest;
   std::thread guest([&] {
     try {

@@ -123,7 +123,7 @@ TEST_F(SwapCrashPoints, Bug_ASupervisorThatADaemonStartedCanBecomeTheCDaemon) {
   kill_and_wait(first);
   ASSERT_TRUE(another_follows(first));
   const pid_t second = known();
-  // What it is started as is what the first one was: it says so where that did.
+  // The second supervisor writes to the same log as the first one.
   EXPECT_TRUE(says("supervisor: going on for one that died"));
   expect_all_go_on();
   begin_something();
