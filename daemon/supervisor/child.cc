@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -127,6 +128,7 @@ process::StartResult<Child> Child::start(const Binary& binary,
 
 process::StartResult<Child> Child::adopt(pid_t pid) {
   process::Descriptor end = process::end_of(pid);
+  if (!end && errno == ESRCH) end.reset(::eventfd(1, EFD_CLOEXEC));  // readable at once
   if (!end) return process::start_error("cannot watch process " + std::to_string(pid), errno);
   return Child(pid, std::move(end));
 }

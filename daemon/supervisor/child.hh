@@ -48,7 +48,8 @@ class Child {
   [[nodiscard]] static process::StartResult<Child> start(const Binary& binary,
                                                          const std::vector<std::string>& arguments,
                                                          int channel);
-  /// Takes over a running process that this one did not start. Errors: there is no such process.
+  /// Takes over a process that this one did not start. A process that is gone counts as one that
+  /// has just ended. Errors: system calls.
   [[nodiscard]] static process::StartResult<Child> adopt(pid_t pid);
 
   [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(end_); }

@@ -82,9 +82,9 @@ void KeptDescriptors::take_back() const {
   for (const auto& [name, fd] : kept_) (void)::fcntl(fd.get(), F_SETFD, FD_CLOEXEC);
 }
 
-void KeptDescriptors::take_over() {
+bool KeptDescriptors::take_over() {
   const char* const variable = std::getenv(kKeptVariable);
-  if (variable == nullptr) return;
+  if (variable == nullptr) return false;
   std::istringstream list(variable);
   ::unsetenv(kKeptVariable);
   int fd = -1;
@@ -94,6 +94,7 @@ void KeptDescriptors::take_over() {
     manager_.note_stored(name);
     unclaimed_.insert(name);
   }
+  return true;
 }
 
 void KeptDescriptors::release_unclaimed() {

@@ -35,7 +35,8 @@ class KeptDescriptors {
   /// Undoes pass_on(), because the exec failed.
   void take_back() const;
   /// In the new program: takes what was passed on, and kKeptVariable out of the environment.
-  void take_over();
+  /// False: no program before this one passed anything on.
+  bool take_over();
   /// Releases what was taken over and not given to keep() since: the daemon closed it meanwhile.
   void release_unclaimed();
   /// The daemon died before it named all that it had, so that the next one gets everything.

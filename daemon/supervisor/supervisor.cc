@@ -107,12 +107,12 @@ process::StartResult<void> Supervisor::adopt(int channel) {
   if (!child) return tl::unexpected(child.error());
   child_ = std::move(*child);
   channel_ = Channel(process::Descriptor(channel));
-  kept_.take_over();
+  const bool is_renewal = kept_.take_over() || is_our_child(peer.pid);
   starts_ = 1;
   ever_ready_ = true;
   options_.on_ready = nullptr;
   spdlog::warn("supervisor: going on for one that {}; the daemon is pid {}",
-               is_our_child(peer.pid) ? "was replaced" : "died", child_.pid());
+               is_renewal ? "was replaced" : "died", child_.pid());
   greet();
   return {};
 }

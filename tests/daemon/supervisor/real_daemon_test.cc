@@ -229,6 +229,19 @@ TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatDiesMeanwhileLosesNobody) {
   EXPECT_EQ(read(*client(), "/a"), "1");
 }
 
+// The new supervisor ended, because it could not watch a daemon that a shell had waited for.
+TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatIsGoneWithoutATraceLosesNobody) {
+  const auto stays = client();
+  update_to(
+      "[ $1 != --version ] || exit 0\nread daemon _ </proc/$$/task/$$/children\nkill -9 $daemon\n"
+      "while [ -e /proc/$daemon ]; do sleep 0.01; done\nexec " +
+          built_ + " \"$@\"\n",
+      *stays);
+  ASSERT_TRUE(says("after a death of signal 9")) << supervised_->output();
+  EXPECT_EQ(write(*stays, "/a", "1"), "");
+  EXPECT_EQ(read(*client(), "/a"), "1");
+}
+
 TEST_F(RenewalUnderSystemd, H7_AProgramThatDoesNotRunIsNotTaken) {
   update_to("exit 127\n", *client());
   EXPECT_TRUE(says("does not run here; going on as before"));
