@@ -128,7 +128,8 @@ process::StartResult<Child> Child::start(const Binary& binary,
 
 process::StartResult<Child> Child::adopt(pid_t pid) {
   process::Descriptor end = process::end_of(pid);
-  if (!end && errno == ESRCH) end.reset(::eventfd(1, EFD_CLOEXEC));  // readable at once
+  const bool is_gone = !end && (errno == ESRCH || errno == ENOENT);  // by pidfd, or by /proc
+  if (is_gone) end.reset(::eventfd(1, EFD_CLOEXEC));  // readable at once
   if (!end) return process::start_error("cannot watch process " + std::to_string(pid), errno);
   return Child(pid, std::move(end));
 }
