@@ -216,9 +216,18 @@ test('a time that is typed is in the zone of the times that are shown', async ()
 test('a VM that is not among the lanes is compared with a good one, too', () =>
   onPage('#/lives?vm=bridge1', () => said('aside summary', 'How its start differs')));
 
-test('the tree scrolls to the node that a link names', async () => {
-  const viewport = { width: 1280, height: 300 };
-  const low = await openPage(browser, server, { path: '#/tree?path=/local/domain/19/name', viewport });
+test('the tree scrolls to the node that a link names, also if answers begin late and end later', async () => {
+  const low = await openPage(browser, server, { viewport: { width: 1280, height: 300 } });
+  await low.evaluate(() => {
+    const pause = () => new Promise((resolve) => setTimeout(resolve, 200));
+    const { fetch } = window;
+    window.fetch = async (...request) => {
+      const response = await fetch(...request);
+      return new Response(response.body.pipeThrough(new TransformStream({ start: pause, flush: pause })), response);
+    };
+  });
+  await low.goto(`${server.origin}/#/tree?path=/local/domain/19/name`);
+  await low.locator('.node a[href$="19%2Fdomid"]').waitFor(); // It comes after `name`, and stands above it.
   await low.waitForFunction(() => document.querySelector('.node.open')?.getBoundingClientRect().top < innerHeight);
   await low.context().close();
 });

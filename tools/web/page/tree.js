@@ -25,7 +25,8 @@ function Children({ path, at, depth, opened, toggle, selected }) {
   const rows = hasVms ? answer.rows.filter((row) => row.path.split('/').length === 4) : answer.rows;
   const byNumbers = new Intl.Collator('en', { numeric: true });
   rows.sort((a, b) => byNumbers.compare(a.path, b.path));
-  if (rows.length === 0) {
+  // A part is not shown, because rows that come later would push the selected one out of sight.
+  if (rows.length === 0 || !isComplete) {
     return html`<li class="empty" style=${{ paddingLeft: `${depth * 16}px` }}><${Said} error=${error} isComplete=${isComplete}
       nothing=${error ? `${path} was not there.` : 'no nodes'} /></li>`;
   }
