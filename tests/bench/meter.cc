@@ -22,7 +22,7 @@ double percentile_us(std::vector<std::uint64_t>& samples, double fraction) {
 
 Meter::Meter(const Server& server, const MeasureOptions& options)
     : pid_(server.pid()),
-      settle_ms_(server.kind() == ServerKind::kVxenstored || server.kind() == ServerKind::kKept
+      settle_ms_(server.kind() == ServerKind::kVxenstored || server.is_supervised()
                      ? static_cast<int>(options.settle.count())
                      : kStockSettleMs) {}
 

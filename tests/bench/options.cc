@@ -37,7 +37,7 @@ struct Raw {
 
 void declare(CLI::App& app, Raw& raw) {
   app.add_option("--servers", raw.servers,
-                 "echo, c, o (oxenstored), vxs, kept (vxs with kept connections)")
+                 "echo, c, o (oxenstored), vxs, kept (vxs with kept connections), before")
       ->delimiter(',');
   app.add_option("--workloads", raw.workloads, "names from --list, or prefixes such as read-")
       ->delimiter(',');
@@ -55,14 +55,15 @@ void declare(CLI::App& app, Raw& raw) {
       ->check(CLI::IsMember({"one", "all"}));
   app.add_flag("--quick", raw.quick, "few workloads, 2 pairs, 0.1 s each: under a minute");
   app.add_flag("--bars", raw.all_bars, "exit 1 when a limit of the project is exceeded");
-  app.add_option("--bar", raw.bars,
-                 "NAME=LIMIT: cpu-ratio, eagain, watch-growth, scale-growth");
+  app.add_option("--bar", raw.bars, "NAME=LIMIT: cpu-ratio, eagain, watch-growth, scale-growth");
   app.add_option("--bar-factor", raw.bar_factor, "multiplies every limit")
       ->check(CLI::PositiveNumber);
   app.add_option("--json", raw.json_file, "write all figures to this file");
   app.add_flag("--markdown", raw.markdown, "print a Markdown table");
   app.add_flag("--list", raw.list, "print the workloads' names");
   app.add_option("--vxenstored", raw.paths.vxenstored, "the daemon under test");
+  app.add_option("--before", raw.paths.before,
+                 "the vxenstored of another build: the server 'before', to compare with 'kept'");
   app.add_option("--vxenstored-option", raw.paths.extra_options, "one more option for it");
 }
 

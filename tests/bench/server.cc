@@ -22,12 +22,13 @@ constexpr int kStartLimitMs = 20'000;
 // permissions of others to nobody.
 constexpr const char* kFakeDomains = "1-4095";
 
-constexpr std::array<std::pair<ServerKind, const char*>, 5> kNames{
+constexpr std::array<std::pair<ServerKind, const char*>, 6> kNames{
     {{ServerKind::kEcho, "echo"},
      {ServerKind::kStockC, "c"},
      {ServerKind::kStockOcaml, "o"},
      {ServerKind::kVxenstored, "vxs"},
-     {ServerKind::kKept, "kept"}}};
+     {ServerKind::kKept, "kept"},
+     {ServerKind::kBefore, "before"}}};
 
 std::string tail_of(const std::filesystem::path& log) {
   std::ifstream file(log);
@@ -74,6 +75,12 @@ std::unique_ptr<Process> start(ServerKind kind, const std::filesystem::path& dir
     case ServerKind::kKept:
       return std::make_unique<Process>(
           supervised_command(our_command(directory, paths, guests), paths));
+    case ServerKind::kBefore: {
+      if (paths.before.empty()) throw BenchError("the server 'before' needs --before");
+      ServerPaths other = paths;
+      other.vxenstored = paths.before;
+      return start(ServerKind::kKept, directory, socket_path, other, guests);
+    }
     case ServerKind::kStockC:
     case ServerKind::kStockOcaml:
       break;
@@ -119,7 +126,7 @@ ServerKind server_kind(const std::string& name) {
   for (const auto& [kind, known] : kNames) {
     if (name == known) return kind;
   }
-  throw BenchError("unknown server '" + name + "': echo, c, o, vxs and kept are known");
+  throw BenchError("unknown server '" + name + "': echo, c, o, vxs, kept and before are known");
 }
 
 Command vxenstored_command(const std::filesystem::path& directory, const ServerPaths& paths) {
@@ -180,11 +187,11 @@ Server::Server(ServerKind kind, const ServerPaths& paths, bool guests)
   } catch (const BenchError& error) {
     throw BenchError("server " + server_name(kind) + ": " + error.what());
   }
-  pid_ = kind == ServerKind::kKept ? daemon_of(process_->pid()) : process_->pid();
+  pid_ = is_supervised() ? daemon_of(process_->pid()) : process_->pid();
 }
 
 Server::~Server() {
-  if (kind_ == ServerKind::kKept && process_) process_->stop(SIGTERM, kStartLimitMs);
+  if (is_supervised() && process_) process_->stop(SIGTERM, kStartLimitMs);
 }
 
 std::string Server::machine_directory() const { return machine_of(directory_.path()); }

@@ -11,12 +11,14 @@
 
 namespace vxs::bench {
 
-// kVxenstored: alone, with volatile connections; kKept: below its supervisor, with kept ones.
-enum class ServerKind { kEcho, kStockC, kStockOcaml, kVxenstored, kKept };
+// kVxenstored: alone, with volatile connections; kKept: below its supervisor, with kept ones;
+// kBefore: as kKept, but of another build.
+enum class ServerKind { kEcho, kStockC, kStockOcaml, kVxenstored, kKept, kBefore };
 
 // Where the programs are; the defaults are those of this build.
 struct ServerPaths {
   std::filesystem::path vxenstored;
+  std::filesystem::path before;            // the vxenstored of kBefore
   std::filesystem::path run_stock;         // tests/fakexen/run-stock
   std::filesystem::path fakexen;           // libfakexen.so
   std::vector<std::string> extra_options;  // for vxenstored, after the usual ones
@@ -24,7 +26,7 @@ struct ServerPaths {
 [[nodiscard]] ServerPaths default_server_paths();
 
 [[nodiscard]] std::string server_name(ServerKind kind);
-// Throws BenchError for a name that is none of echo, c, o, vxs, kept.
+// Throws BenchError for a name that is none of echo, c, o, vxs, kept, before.
 [[nodiscard]] ServerKind server_kind(const std::string& name);
 
 class Server {
@@ -38,6 +40,9 @@ class Server {
   Server& operator=(const Server&) = delete;
 
   [[nodiscard]] ServerKind kind() const { return kind_; }
+  [[nodiscard]] bool is_supervised() const {
+    return kind_ == ServerKind::kKept || kind_ == ServerKind::kBefore;
+  }
   // The daemon's, whoever supervises it.
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] const std::string& socket_path() const { return socket_path_; }
