@@ -41,8 +41,8 @@ class IndexKeeper {
   /// No commit comes for a while.
   void rest() {
     new_.shrink();
-    waiting_ = {};
-    scratch_ = {};
+    decltype(waiting_)().swap(waiting_);
+    std::string().swap(scratch_);
   }
   /// What the files take.
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }

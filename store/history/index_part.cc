@@ -253,11 +253,12 @@ void IndexBuilder::shrink() {
 }
 
 void IndexBuilder::clear() {
-  commits_ = {};
+  // A container keeps its memory if {} is assigned to it.
+  decltype(commits_)().swap(commits_);
   is_rising_ = false;
-  keys_ = {};
-  values_ = {};
-  value_text_ = {};
+  decltype(keys_)().swap(keys_);
+  decltype(values_)().swap(values_);
+  std::string().swap(value_text_);
   bytes_ = 0;
 }
 

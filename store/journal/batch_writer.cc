@@ -78,7 +78,7 @@ IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
     return synced;
   }
   opened_once_ = true;
-  carried_ = {};
+  std::string().swap(carried_);
   return {};
 }
 

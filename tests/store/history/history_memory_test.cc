@@ -142,6 +142,27 @@ TEST_F(HistoryMemoryTest, ValuesThatWereShownAreLetGoAtRest) {
   const std::size_t before = at_rest();  // what one such record leaves
   EXPECT_LT(at_rest(), before + kSlack);
 }
+
+// Daemons that are killed one after the other leave many commits that are not indexed.
+TEST_F(HistoryMemoryTest, WhatIndexingOldCommitsTookIsLetGoAtRest) {
+  constexpr std::size_t kSlack = 64U << 10U;
+  scenario.keep_versions = false;
+  make_records(60, 4000);
+  for (const OwnedRecord& record : scenario.records()) add(record);
+  publish();
+  const auto at_rest = [&] {
+    reopen();
+    while (writer->maintain().value()) {
+    }
+    writer->rest();
+    const auto heap = ::mallinfo2();
+    return heap.uordblks + heap.hblkhd;
+  };
+  (void)at_rest();
+  const std::size_t indexed = at_rest();
+  ASSERT_GT(std::filesystem::remove_all(repository + '/' + std::string(store::kIndexFolder)), 1U);
+  EXPECT_LT(at_rest(), indexed + kSlack);
+}
 #endif
 
 // Every operation of publishing a streamed pack fails in turn; then a new writer goes on, as in
