@@ -10,6 +10,7 @@
 #include <random>
 
 #include "tests/abuse/fixture.hh"
+#include "tests/crash/repository.hh"
 #include "tests/support/daemon_ready.hh"
 
 namespace vxs::abuse {
@@ -141,7 +142,7 @@ TEST_F(SmallJournal, PacksAndJournalStayWithinTheirBudget) {
               bytes_below(daemon().state_dir()) / kKiB);
   // The segments' budget, and a checkpoint that is written beside the one it replaces.
   EXPECT_LE(journal, (16U + 8U) * kMiB);
-  EXPECT_EQ(git("fsck --strict --no-dangling"), "");
+  EXPECT_EQ(test::fsck(daemon().history_dir()), "");
 }
 
 TEST_F(History, DeepPathsAreTheirOwnersAffair) {
@@ -154,7 +155,7 @@ TEST_F(History, DeepPathsAreTheirOwnersAffair) {
       },
       128 * kMiB);
   EXPECT_TRUE(eventually([&] { return status(dom0(), "history-seq") > 0; }));
-  EXPECT_EQ(git("fsck --strict --no-dangling"), "");
+  EXPECT_EQ(test::fsck(daemon().history_dir()), "");
 }
 
 TEST_F(History, TransactionsLeftOpenDoNotPinOldTrees) {
@@ -191,7 +192,7 @@ TEST_F(History, NamesOfTwoThousandBytesFitGitToo) {
   });
   ASSERT_EQ(write(bad(), std::string(2000, 'n'), "v"), kOk);
   ASSERT_TRUE(history_is_complete());
-  EXPECT_EQ(git("fsck --strict --no-dangling"), "");
+  EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   const TempDir clone("/dev/shm");
   EXPECT_THAT(run("git clone -q " + daemon().history_dir() + ' ' + clone.path() + "/c 2>&1"),
               Not(HasSubstr("fatal")));
@@ -238,7 +239,7 @@ TEST_F(History, NothingAGuestWritesEscapesIntoMessagesRefsOrTerminals) {
     EXPECT_THAT(text, Not(HasSubstr("\nauthor dom0 <dom0@x>")));
   }
   EXPECT_THAT(git("log --all --format='%(trailers:key=Seq,valueonly)'"), Not(HasSubstr("999999")));
-  EXPECT_EQ(git("fsck --strict --no-dangling"), "");
+  EXPECT_EQ(test::fsck(daemon().history_dir()), "");
 }
 
 /// The flood has four times the bytes that it may take, with a sixteenth of the usual share.
@@ -339,7 +340,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   const std::size_t named = log.find("dom2 wrote more than its share");
   EXPECT_NE(named, std::string::npos);
   EXPECT_EQ(log.find("dom2 wrote more than its share", named + 1), std::string::npos);
-  EXPECT_EQ(git("fsck --full --strict --no-dangling"), "");
+  EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   EXPECT_THAT(vxs("fsck"), HasSubstr(": no findings"));
 }
 

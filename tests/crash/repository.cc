@@ -2,7 +2,9 @@
 
 #include <sys/wait.h>
 
+#include <algorithm>
 #include <cstdio>
+#include <filesystem>
 #include <memory>
 #include <sstream>
 #include <stdexcept>
@@ -38,6 +40,15 @@ StoreDump dump_tree(const store::Tree& tree) {
   return dump;
 }
 
+std::set<std::string> pack_indexes(const std::string& repository) {
+  std::set<std::string> files;
+  std::error_code none;
+  for (const auto& file : std::filesystem::directory_iterator(repository + "/objects/pack", none)) {
+    if (file.path().extension() == ".idx") files.insert(file.path());
+  }
+  return files;
+}
+
 }  // namespace
 
 GitOutcome git(const std::string& repository, const std::string& arguments) {
@@ -69,9 +80,14 @@ std::set<std::string> history_commits(const std::string& repository) {
 }
 
 std::string fsck(const std::string& repository) {
-  const auto outcome = git(repository, "fsck --full --strict --no-dangling --no-progress");
-  if (outcome.exit_code == 0 && outcome.out.empty()) return "";
-  return "git fsck ended with " + std::to_string(outcome.exit_code) + ": " + outcome.out;
+  while (true) {
+    const auto packs = pack_indexes(repository);
+    const auto outcome = git(repository, "fsck --full --strict --no-dangling --no-progress");
+    if (outcome.exit_code == 0 && outcome.out.empty()) return "";
+    if (std::ranges::includes(pack_indexes(repository), packs)) {
+      return "git fsck ended with " + std::to_string(outcome.exit_code) + ": " + outcome.out;
+    }
+  }
 }
 
 std::string compare_with_history(const std::string& repository, const StoreDump& dump,

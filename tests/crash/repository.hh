@@ -23,7 +23,8 @@ std::string main_head(const std::string& repository);
 std::set<std::string> history_commits(const std::string& repository);
 
 // "" if `git fsck --full --strict` finds nothing to say; else what it says. Objects that nothing
-// names are no finding: a kill between a pack and its ref leaves some, as in any git.
+// names are no finding: a kill between a pack and its ref leaves some, as in any git. A complaint
+// counts only if no pack went meanwhile (docs/git-layout.md, "What an operator may run here").
 std::string fsck(const std::string& repository);
 
 // "" if the tree at the head of `main` is the one in the dump (values, permissions, order of
