@@ -160,7 +160,8 @@ void Accounts::apply_pauses(const std::function<void(DomId domid, bool paused)>&
   for (const auto& account : touched) {
     account->touched_ = false;
     const bool rests = account->blocked() != 0;
-    // Who was stopped and let go since the last time is told too: its transport gave it up.
+    // A guest that was paused and released since the last call is resumed as well, because the
+    // transport has dropped it from its queue.
     if (rests && account->paused_) continue;
     if (rests) account->count_pause();
     if (rests != account->paused_ && observer_.wants(logging::TraceSwitch::kWrl)) {
