@@ -45,27 +45,27 @@ void copy_content(IndexBlock& from, IndexBlock& to, unsigned level) noexcept {
 }
 
 /// Makes the block at `link` this version's alone.
-void own(IndexBlock*& link, unsigned level, Account& account) {
+void own(IndexBlock*& link, unsigned level, Allocator& allocator) {
   IndexBlock& shared = *link;
   if (shared.references == 1) return;
   const std::size_t chunk = chunk_of(shared);
-  IndexBlock* block = construct(account.allocate(chunk), chunk);
+  IndexBlock* block = construct(allocator.allocate(chunk), chunk);
   copy_content(shared, *block, level);
   const std::size_t entries = entry_count(*block, level);
   for (std::size_t i = 0; i < entries; ++i) TreeImpl::reference(block->entry(i)->node);
   const std::size_t deeper = count_bits(block->deeper);
   for (std::size_t i = 0; i < deeper; ++i) ++(*block->link(i))->references;
   --shared.references;
-  account.leave(chunk);
+  allocator.leave(chunk);
   link = block;
 }
 
 /// Replaces the owned block at `link` by one with other room, taken from `memory`.
 void move_content(IndexBlock*& link, void* memory, std::size_t chunk, unsigned level,
-                  Account& account) noexcept {
+                  Allocator& allocator) noexcept {
   IndexBlock* block = construct(memory, chunk);
   copy_content(*link, *block, level);
-  account.free(link, chunk_of(*link));
+  allocator.free(link, chunk_of(*link));
   link = block;
 }
 
@@ -75,27 +75,27 @@ std::size_t roomy_chunk(std::size_t entries, std::size_t deeper) noexcept {
 
 /// Makes room in an owned block; it may move.
 void make_room(IndexBlock*& link, std::size_t entries, std::size_t deeper, unsigned level,
-               Account& account) {
+               Allocator& allocator) {
   if (fits(*link, entries, deeper)) return;
   const std::size_t chunk = roomy_chunk(entries, deeper);
-  move_content(link, account.allocate(chunk), chunk, level, account);
+  move_content(link, allocator.allocate(chunk), chunk, level, allocator);
 }
 bool try_make_room(IndexBlock*& link, std::size_t entries, std::size_t deeper, unsigned level,
-                   Account& account) noexcept {
+                   Allocator& allocator) noexcept {
   if (fits(*link, entries, deeper)) return true;
   const std::size_t chunk = roomy_chunk(entries, deeper);
-  void* memory = account.try_allocate(chunk);
+  void* memory = allocator.try_allocate(chunk);
   if (memory == nullptr) return false;
-  move_content(link, memory, chunk, level, account);
+  move_content(link, memory, chunk, level, allocator);
   return true;
 }
 
 /// Gives memory back once less than half of a bigger block is in use; not worth failing for.
-void shrink(IndexBlock*& link, unsigned level, Account& account) noexcept {
+void shrink(IndexBlock*& link, unsigned level, Allocator& allocator) noexcept {
   const std::size_t least = chunk_size(need(entry_count(*link, level), count_bits(link->deeper)));
   if (chunk_of(*link) < 128 || least * 2 > chunk_of(*link)) return;
-  void* memory = account.try_allocate(least);
-  if (memory != nullptr) move_content(link, memory, least, level, account);
+  void* memory = allocator.try_allocate(least);
+  if (memory != nullptr) move_content(link, memory, least, level, allocator);
 }
 
 // The following change owned blocks that have the room.
@@ -137,7 +137,8 @@ std::size_t collision_place(IndexBlock& block, std::string_view name) noexcept {
 }
 
 /// Blocks for two entries that share all digits above `level`.
-IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level, Account& account) {
+IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level,
+                      Allocator& allocator) {
   const std::uint32_t hash_a = TreeImpl::hash(*a.node);
   const std::uint32_t hash_b = TreeImpl::hash(*b.node);
   unsigned last = level;
@@ -147,9 +148,9 @@ IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level, 
   std::array<IndexBlock*, kIndexLevels + 1> chain{};
   for (unsigned i = level; i <= last; ++i) {
     const std::size_t chunk = i == last ? chunk_size(need(2, 0)) : chunk_size(need(0, 1));
-    void* memory = account.try_allocate(chunk);
+    void* memory = allocator.try_allocate(chunk);
     if (memory == nullptr) {
-      while (i-- > level) account.free(chain[i], chunk_of(*chain[i]));
+      while (i-- > level) allocator.free(chain[i], chunk_of(*chain[i]));
       throw std::bad_alloc();
     }
     chain[i] = construct(memory, chunk);
@@ -203,11 +204,11 @@ IndexEntry* index_find_unique(IndexBlock* root, const ChildName& name, bool& uni
   return find_entry<true>(root, name, unique);
 }
 
-IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Account& account) {
+IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Allocator& allocator) {
   assert(index_find(root, name) != nullptr);
   IndexBlock** link = &root;
   for (unsigned level = 0;; ++level) {
-    own(*link, level, account);
+    own(*link, level, allocator);
     IndexBlock& block = **link;
     if (level == kIndexLevels) return block.entry(collision_place(block, name.view()));
     const std::uint32_t bit = digit_bit(name.hash, level);
@@ -216,20 +217,20 @@ IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Account& account
   }
 }
 
-void index_insert(IndexBlock*& root, IndexEntry entry, Account& account) {
+void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator) {
   assert(root == nullptr || index_find(root, ChildName::whole(entry.node->name())) == nullptr);
   if (root == nullptr) {
     const std::size_t chunk = chunk_size(need(2, 0));
-    root = construct(account.allocate(chunk), chunk);
+    root = construct(allocator.allocate(chunk), chunk);
   }
   const std::uint32_t hash = TreeImpl::hash(*entry.node);
   IndexBlock** link = &root;
   for (unsigned level = 0;; ++level) {
-    own(*link, level, account);
+    own(*link, level, allocator);
     const std::size_t entries = entry_count(**link, level);
     const std::size_t deeper = count_bits((*link)->deeper);
     if (level == kIndexLevels) {
-      make_room(*link, entries + 1, 0, level, account);
+      make_room(*link, entries + 1, 0, level, allocator);
       insert_entry(**link, collision_place(**link, entry.node->name()), entries, entry);
       ++(*link)->entries;
       return;
@@ -240,7 +241,7 @@ void index_insert(IndexBlock*& root, IndexEntry entry, Account& account) {
       continue;
     }
     if (((*link)->entries & bit) == 0) {
-      make_room(*link, entries + 1, deeper, level, account);
+      make_room(*link, entries + 1, deeper, level, allocator);
       insert_entry(**link, place((*link)->entries, bit), entries, entry);
       (*link)->entries |= bit;
       return;
@@ -248,7 +249,7 @@ void index_insert(IndexBlock*& root, IndexEntry entry, Account& account) {
     // Another name has these digits: both go one level down.
     IndexBlock& block = **link;
     const std::size_t at = place(block.entries, bit);
-    IndexBlock* pair = make_pair(*block.entry(at), entry, level + 1, account);
+    IndexBlock* pair = make_pair(*block.entry(at), entry, level + 1, allocator);
     erase_entry(block, at, entries);
     block.entries &= ~bit;
     insert_link(block, bit, pair);
@@ -256,7 +257,7 @@ void index_insert(IndexBlock*& root, IndexEntry entry, Account& account) {
   }
 }
 
-void index_remove(IndexBlock*& root, const ChildName& name, Account& account) noexcept {
+void index_remove(IndexBlock*& root, const ChildName& name, Allocator& allocator) noexcept {
   assert(index_find(root, name) != nullptr);
   std::array<IndexBlock**, kIndexLevels + 1> way{};
   unsigned level = 0;
@@ -284,16 +285,16 @@ void index_remove(IndexBlock*& root, const ChildName& name, Account& account) no
     IndexBlock*& parent = *way[level - 1];
     const std::size_t above = entry_count(*parent, level - 1);
     const std::size_t links = count_bits(parent->deeper);
-    if (left == 1 && !try_make_room(parent, above + 1, links, level - 1, account)) return;
+    if (left == 1 && !try_make_room(parent, above + 1, links, level - 1, allocator)) return;
     const std::uint32_t bit = digit_bit(name.hash, level - 1);
     erase_link(*parent, bit);
     if (left == 1) {
       insert_entry(*parent, place(parent->entries, bit), above, *child->entry(0));
       parent->entries |= bit;
     }
-    account.free(child, chunk_of(*child));
+    allocator.free(child, chunk_of(*child));
   }
-  shrink(*way[level], level, account);
+  shrink(*way[level], level, allocator);
 }
 
 void index_drop(IndexBlock* root, Reaper& reaper, unsigned level) noexcept {

@@ -57,12 +57,12 @@ struct IndexBlock {
 [[nodiscard]] IndexEntry* index_find_unique(IndexBlock* root, const ChildName& name,
                                             bool& unique) noexcept;
 /// The same, with the way to it owned. REQUIRES: it exists, and `root`'s place is owned.
-[[nodiscard]] IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Account& account);
+[[nodiscard]] IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Allocator& allocator);
 /// Adds an entry. REQUIRES: none has its name. Nothing changes if it throws std::bad_alloc.
-void index_insert(IndexBlock*& root, IndexEntry entry, Account& account);
+void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator);
 /// Takes the entry for `name` out; its node's reference becomes the caller's. The way to it must be
 /// owned: by index_own() or index_insert(), with no change since. REQUIRES: it exists.
-void index_remove(IndexBlock*& root, const ChildName& name, Account& account) noexcept;
+void index_remove(IndexBlock*& root, const ChildName& name, Allocator& allocator) noexcept;
 /// One reference to the block (may be nullptr) goes.
 void index_drop(IndexBlock* root, Reaper& reaper, unsigned level = 0) noexcept;
 

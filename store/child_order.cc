@@ -52,11 +52,11 @@ void copy_content(const OrderInner& from, OrderInner& to) noexcept {
 }
 
 /// Makes the block at `link` this version's alone; false if there is no memory.
-bool try_own(OrderBlock*& link, Account& account) noexcept {
+bool try_own(OrderBlock*& link, Allocator& allocator) noexcept {
   OrderBlock& shared = *link;
   if (shared.references == 1) return true;
   const std::size_t chunk = chunk_of(shared);
-  void* memory = account.try_allocate(chunk);
+  void* memory = allocator.try_allocate(chunk);
   if (memory == nullptr) return false;
   if (shared.level == 0) {
     OrderLeaf* leaf = construct_leaf(memory, chunk);
@@ -69,11 +69,11 @@ bool try_own(OrderBlock*& link, Account& account) noexcept {
     link = inner;
   }
   --shared.references;
-  account.leave(chunk);
+  allocator.leave(chunk);
   return true;
 }
-void own(OrderBlock*& link, Account& account) {
-  if (!try_own(link, account)) throw std::bad_alloc();
+void own(OrderBlock*& link, Allocator& allocator) {
+  if (!try_own(link, allocator)) throw std::bad_alloc();
 }
 
 std::uint64_t bytes_below(OrderBlock& block) noexcept {
@@ -94,13 +94,13 @@ std::size_t child_for(const OrderInner& inner, std::uint64_t number) noexcept {
 }
 
 /// Moves an owned leaf to a block with room for `names` bytes.
-bool try_resize(OrderBlock*& link, std::size_t names, Account& account) noexcept {
+bool try_resize(OrderBlock*& link, std::size_t names, Allocator& allocator) noexcept {
   const std::size_t chunk = leaf_chunk(names);
-  void* memory = account.try_allocate(chunk);
+  void* memory = allocator.try_allocate(chunk);
   if (memory == nullptr) return false;
   OrderLeaf* leaf = construct_leaf(memory, chunk);
   copy_content(leaf_of(*link), *leaf);
-  account.free(link, chunk_of(*link));
+  allocator.free(link, chunk_of(*link));
   link = leaf;
   return true;
 }
@@ -142,7 +142,7 @@ void erase_child(OrderInner& inner, std::size_t at) noexcept {
 
 /// Joins children `at` and `at + 1` of `parent` if one of them is sparse and they fit together.
 /// Both stay as they are if there is no memory.
-void try_join(OrderInner& parent, std::size_t at, Account& account) noexcept {
+void try_join(OrderInner& parent, std::size_t at, Allocator& allocator) noexcept {
   if (at + 1 >= parent.count) return;
   OrderBlock*& left = parent.children[at];
   OrderBlock*& right = parent.children[at + 1];
@@ -151,9 +151,9 @@ void try_join(OrderInner& parent, std::size_t at, Account& account) noexcept {
   }
   const std::uint64_t bytes = parent.bytes[at] + parent.bytes[at + 1];
   if (left->level == 0 && bytes > kOrderLeafBytes) return;
-  if (!try_own(left, account) || !try_own(right, account)) return;
+  if (!try_own(left, allocator) || !try_own(right, allocator)) return;
   if (left->level == 0) {
-    if (bytes > capacity_of(leaf_of(*left)) && !try_resize(left, bytes, account)) return;
+    if (bytes > capacity_of(leaf_of(*left)) && !try_resize(left, bytes, allocator)) return;
     OrderLeaf& from = leaf_of(*right);
     for (std::size_t i = 0; i < from.count; ++i) {
       append_name(leaf_of(*left), from.numbers[i], from.name(i));
@@ -166,7 +166,7 @@ void try_join(OrderInner& parent, std::size_t at, Account& account) noexcept {
     std::memcpy(to.children + to.count, from.children, from.count * sizeof from.children[0]);
     to.count = static_cast<std::uint16_t>(to.count + from.count);
   }
-  account.free(right, chunk_of(*right));
+  allocator.free(right, chunk_of(*right));
   parent.bytes[at] = bytes;
   erase_child(parent, at + 1);
 }
@@ -174,16 +174,16 @@ void try_join(OrderInner& parent, std::size_t at, Account& account) noexcept {
 /// Links `leaf` (one name) to the right of everything; `way` are the owned inner blocks of the
 /// right edge, from the root down.
 void append_leaf(OrderBlock*& root, OrderBlock* leaf, OrderBlock** const* way, std::size_t depth,
-                 Account& account) {
+                 Allocator& allocator) {
   // The new blocks needed: one per full level from below, and a new root if all are full.
   std::size_t full = 0;
   while (full < depth && (*way[depth - 1 - full])->count == kOrderFanout) ++full;
   const std::size_t wanted = full == depth ? full + 1 : full;
   std::array<void*, kMostLevels + 1> memory{};
   for (std::size_t i = 0; i < wanted; ++i) {
-    memory[i] = account.try_allocate(kInnerChunk);
+    memory[i] = allocator.try_allocate(kInnerChunk);
     if (memory[i] == nullptr) {
-      while (i-- > 0) account.free(memory[i], kInnerChunk);
+      while (i-- > 0) allocator.free(memory[i], kInnerChunk);
       throw std::bad_alloc();
     }
   }
@@ -211,23 +211,23 @@ void append_leaf(OrderBlock*& root, OrderBlock* leaf, OrderBlock** const* way, s
 }  // namespace
 
 void order_append(OrderBlock*& root, std::uint64_t number, std::string_view name,
-                  Account& account) {
+                  Allocator& allocator) {
   const std::size_t size = name.size() + 1;
   std::array<OrderBlock**, kMostLevels> way{};
   std::size_t depth = 0;
   OrderBlock** link = &root;
   if (root != nullptr) {
-    own(root, account);
+    own(root, allocator);
     while ((*link)->level != 0) {
       way[depth++] = link;
       OrderInner& inner = inner_of(**link);
       link = &inner.children[inner.count - 1U];
-      own(*link, account);
+      own(*link, allocator);
     }
     OrderLeaf& leaf = leaf_of(**link);
     if (leaf.count < kOrderFanout && leaf.used + size <= kOrderLeafBytes) {
       const std::size_t need = leaf.used + size;
-      if (need > capacity_of(leaf) && !try_resize(*link, need + need / 2, account)) {
+      if (need > capacity_of(leaf) && !try_resize(*link, need + need / 2, allocator)) {
         throw std::bad_alloc();
       }
       append_name(leaf_of(**link), number, name);
@@ -239,33 +239,33 @@ void order_append(OrderBlock*& root, std::uint64_t number, std::string_view name
     }
   }
   const std::size_t chunk = leaf_chunk(size);
-  OrderLeaf* leaf = construct_leaf(account.allocate(chunk), chunk);
+  OrderLeaf* leaf = construct_leaf(allocator.allocate(chunk), chunk);
   append_name(*leaf, number, name);
   if (root == nullptr) {
     root = leaf;
     return;
   }
   try {
-    append_leaf(root, leaf, way.data(), depth, account);
+    append_leaf(root, leaf, way.data(), depth, allocator);
   } catch (...) {
-    account.free(leaf, chunk);
+    allocator.free(leaf, chunk);
     throw;
   }
 }
 
-void order_remove(OrderBlock*& root, std::uint64_t number, Account& account) {
+void order_remove(OrderBlock*& root, std::uint64_t number, Allocator& allocator) {
   std::array<OrderInner*, kMostLevels> way{};
   std::array<std::size_t, kMostLevels> at{};
   std::size_t depth = 0;
   OrderBlock** link = &root;
-  own(*link, account);
+  own(*link, allocator);
   while ((*link)->level != 0) {
     OrderInner& inner = inner_of(**link);
     way[depth] = &inner;
     at[depth] = child_for(inner, number);
     link = &inner.children[at[depth]];
     ++depth;
-    own(*link, account);
+    own(*link, allocator);
   }
   // From here on nothing throws.
   OrderLeaf& leaf = leaf_of(**link);
@@ -280,17 +280,17 @@ void order_remove(OrderBlock*& root, std::uint64_t number, Account& account) {
     const std::size_t i = at[depth];
     OrderBlock* child = parent.children[i];
     if (child->count == 0) {
-      account.free(child, chunk_of(*child));
+      allocator.free(child, chunk_of(*child));
       erase_child(parent, i);
     } else if (child->count <= kSparse) {
-      try_join(parent, i, account);
-      if (i > 0) try_join(parent, i - 1, account);
+      try_join(parent, i, allocator);
+      if (i > 0) try_join(parent, i - 1, allocator);
     }
   }
   while (root != nullptr && (root->count == 0 || (root->level != 0 && root->count == 1))) {
     OrderBlock* old = root;
     root = old->count == 0 ? nullptr : inner_of(*old).children[0];
-    account.free(old, chunk_of(*old));
+    allocator.free(old, chunk_of(*old));
     // The block below may be another version's too; then it stays as it is.
     if (root != nullptr && root->references != 1) break;
   }

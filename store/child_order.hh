@@ -48,10 +48,11 @@ struct OrderInner : OrderBlock {
 
 /// Appends a name under a number greater than all before. Nothing changes if it throws
 /// std::bad_alloc.
-void order_append(OrderBlock*& root, std::uint64_t number, std::string_view name, Account& account);
+void order_append(OrderBlock*& root, std::uint64_t number, std::string_view name,
+                  Allocator& allocator);
 /// Takes the name with this number out. REQUIRES: it exists. If it throws std::bad_alloc, no
 /// content has changed.
-void order_remove(OrderBlock*& root, std::uint64_t number, Account& account);
+void order_remove(OrderBlock*& root, std::uint64_t number, Allocator& allocator);
 /// As Node::append_child_names.
 bool order_names(const OrderBlock* root, std::string& out, std::size_t offset, std::size_t limit);
 

@@ -42,32 +42,32 @@ void copy_content(SmallSet& from, SmallSet& to) noexcept {
 }
 
 /// Gives `link` a small set of its own with room for `count` children.
-void own_small(ChildSet*& link, std::size_t count, Account& account) {
+void own_small(ChildSet*& link, std::size_t count, Allocator& allocator) {
   SmallSet& old = small(*link);
   const bool shared = old.references != 1;
   if (!shared && count <= old.capacity) return;
   const std::size_t capacity = capacity_for(std::max<std::size_t>(count, old.count));
-  SmallSet* set = construct_small(account.allocate(small_chunk(capacity)), capacity);
+  SmallSet* set = construct_small(allocator.allocate(small_chunk(capacity)), capacity);
   copy_content(old, *set);
   if (shared) {
     for (std::size_t i = 0; i < set->count; ++i) TreeImpl::reference(set->children()[i]);
     --old.references;
-    account.leave(chunk_of(old));
+    allocator.leave(chunk_of(old));
   } else {
-    account.free(&old, chunk_of(old));
+    allocator.free(&old, chunk_of(old));
   }
   link = set;
 }
 
-void own_large(ChildSet*& link, Account& account) {
+void own_large(ChildSet*& link, Allocator& allocator) {
   LargeSet& old = large(*link);
   if (old.references == 1) return;
-  auto* set = new (account.allocate(kLargeChunk)) LargeSet(old);
+  auto* set = new (allocator.allocate(kLargeChunk)) LargeSet(old);
   set->references = 1;
   ++set->index->references;
   ++set->order->references;
   --old.references;
-  account.leave(kLargeChunk);
+  allocator.leave(kLargeChunk);
   link = set;
 }
 
@@ -81,27 +81,27 @@ void append_small(SmallSet& set, Node* child) noexcept {
 /// Keeps `structure_bytes` while the blocks of a large set change.
 class StructureMeter {
  public:
-  StructureMeter(LargeSet& set, Account& account) noexcept
-      : set_(set), account_(account), before_(account.reachable()) {}
+  StructureMeter(LargeSet& set, Allocator& allocator) noexcept
+      : set_(set), account_(allocator), before_(allocator.reachable()) {}
   StructureMeter(const StructureMeter&) = delete;
   StructureMeter& operator=(const StructureMeter&) = delete;
   ~StructureMeter() { set_.structure_bytes += account_.reachable() - before_; }
 
  private:
   LargeSet& set_;
-  Account& account_;
+  Allocator& account_;
   std::size_t before_;
 };
 
 /// Strong; `child`'s reference is taken over on success.
-void insert_large(LargeSet& set, Node* child, Account& account) {
-  const StructureMeter meter(set, account);
+void insert_large(LargeSet& set, Node* child, Allocator& allocator) {
+  const StructureMeter meter(set, allocator);
   const std::uint64_t number = set.next_number;
-  index_insert(set.index, {child, number}, account);
+  index_insert(set.index, {child, number}, allocator);
   try {
-    order_append(set.order, number, child->name(), account);
+    order_append(set.order, number, child->name(), allocator);
   } catch (...) {
-    index_remove(set.index, ChildName::whole(child->name()), account);
+    index_remove(set.index, ChildName::whole(child->name()), allocator);
     throw;
   }
   ++set.next_number;
@@ -110,34 +110,34 @@ void insert_large(LargeSet& set, Node* child, Account& account) {
 }
 
 /// The large form of the small set at `link` and one child more.
-void promote(ChildSet*& link, Node* child, Account& account) {
+void promote(ChildSet*& link, Node* child, Allocator& allocator) {
   SmallSet& old = small(*link);
-  auto* set = new (account.allocate(kLargeChunk)) LargeSet;
+  auto* set = new (allocator.allocate(kLargeChunk)) LargeSet;
   set->form = ChildForm::kLarge;
   try {
     for (std::size_t i = 0; i < old.count; ++i) {
       Node* const moved = old.children()[i];
-      insert_large(*set, moved, account);
+      insert_large(*set, moved, allocator);
       TreeImpl::reference(moved);
     }
-    insert_large(*set, child, account);
+    insert_large(*set, child, allocator);
   } catch (...) {
-    account.leave(kLargeChunk + set->structure_bytes);
-    Reaper reaper(account.stats());
+    allocator.leave(kLargeChunk + set->structure_bytes);
+    Reaper reaper(allocator.stats());
     child_set_drop(set, reaper);
     throw;
   }
-  account.leave(chunk_of(old));
-  Reaper reaper(account.stats());
+  allocator.leave(chunk_of(old));
+  Reaper reaper(allocator.stats());
   child_set_drop(&old, reaper);
   link = set;
 }
 
 /// Makes a large set with few children small; it stays as it is if there is no memory.
-void demote(ChildSet*& link, Account& account) noexcept {
+void demote(ChildSet*& link, Allocator& allocator) noexcept {
   LargeSet& old = large(*link);
   const std::size_t capacity = capacity_for(old.large_count);
-  void* memory = account.try_allocate(small_chunk(capacity));
+  void* memory = allocator.try_allocate(small_chunk(capacity));
   if (memory == nullptr) return;
   SmallSet* set = construct_small(memory, capacity);
   OrderPlace place = order_find(old.order, 0);
@@ -148,24 +148,24 @@ void demote(ChildSet*& link, Account& account) noexcept {
     append_small(*set, child);
     place = order_find(old.order, place.leaf->numbers[place.index] + 1);
   }
-  account.leave(kLargeChunk + old.structure_bytes);
-  Reaper reaper(account.stats());
+  allocator.leave(kLargeChunk + old.structure_bytes);
+  Reaper reaper(allocator.stats());
   child_set_drop(&old, reaper);
   link = set;
 }
 
-Node* remove_large(LargeSet& set, const ChildName& name, Account& account) {
-  const StructureMeter meter(set, account);
-  const IndexEntry entry = *index_own(set.index, name, account);
-  order_remove(set.order, entry.number, account);
-  index_remove(set.index, name, account);
+Node* remove_large(LargeSet& set, const ChildName& name, Allocator& allocator) {
+  const StructureMeter meter(set, allocator);
+  const IndexEntry entry = *index_own(set.index, name, allocator);
+  order_remove(set.order, entry.number, allocator);
+  index_remove(set.index, name, allocator);
   --set.large_count;
   set.names_bytes -= name.size + 1;
   return entry.node;
 }
 
-Node* remove_small(ChildSet*& link, const ChildName& name, Account& account) {
-  own_small(link, link->count, account);
+Node* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator) {
+  own_small(link, link->count, allocator);
   SmallSet& set = small(*link);
   const std::size_t at = small_place(set, name);
   Node* child = set.children()[at];
@@ -176,16 +176,16 @@ Node* remove_small(ChildSet*& link, const ChildName& name, Account& account) {
   --set.count;
   set.names_bytes -= name.size + 1;
   if (set.count == 0) {
-    account.free(&set, chunk_of(set));
+    allocator.free(&set, chunk_of(set));
     link = nullptr;
   } else if (capacity_for(set.count) + 8 <= set.capacity) {
     // Gives memory back; not worth failing for.
     const std::size_t capacity = capacity_for(set.count);
-    void* memory = account.try_allocate(small_chunk(capacity));
+    void* memory = allocator.try_allocate(small_chunk(capacity));
     if (memory != nullptr) {
       SmallSet* tight = construct_small(memory, capacity);
       copy_content(set, *tight);
-      account.free(&set, chunk_of(set));
+      allocator.free(&set, chunk_of(set));
       link = tight;
     }
   }
@@ -199,51 +199,51 @@ Node* large_find(const LargeSet& set, const ChildName& name) noexcept {
   return entry == nullptr ? nullptr : entry->node;
 }
 
-Node** child_own(ChildSet*& link, const ChildName& name, Account& account) {
+Node** child_own(ChildSet*& link, const ChildName& name, Allocator& allocator) {
   if (link == nullptr) return nullptr;
   if (link->form == ChildForm::kSmall) {
     const std::size_t at = small_place(small(*link), name);
     if (at == link->count) return nullptr;
-    own_small(link, link->count, account);
+    own_small(link, link->count, allocator);
     return small(*link).children() + at;
   }
   bool unique = link->references == 1;
   IndexEntry* entry = index_find_unique(large(*link).index, name, unique);
   if (entry == nullptr) return nullptr;
   if (!unique) {
-    own_large(link, account);
-    const StructureMeter meter(large(*link), account);
-    entry = index_own(large(*link).index, name, account);
+    own_large(link, allocator);
+    const StructureMeter meter(large(*link), allocator);
+    entry = index_own(large(*link).index, name, allocator);
   }
   return &entry->node;
 }
 
-void child_insert(ChildSet*& link, Node* child, Account& account) {
+void child_insert(ChildSet*& link, Node* child, Allocator& allocator) {
   assert(child_find(link, ChildName::whole(child->name())) == nullptr);
   if (link == nullptr) {
     constexpr std::size_t kCapacity = capacity_for(1);
-    SmallSet* set = construct_small(account.allocate(small_chunk(kCapacity)), kCapacity);
+    SmallSet* set = construct_small(allocator.allocate(small_chunk(kCapacity)), kCapacity);
     append_small(*set, child);
     link = set;
   } else if (link->form == ChildForm::kSmall) {
     if (link->count == kSmallMost) {
-      promote(link, child, account);
+      promote(link, child, allocator);
       return;
     }
-    own_small(link, link->count + std::size_t{1}, account);
+    own_small(link, link->count + std::size_t{1}, allocator);
     append_small(small(*link), child);
   } else {
-    own_large(link, account);
-    insert_large(large(*link), child, account);
+    own_large(link, allocator);
+    insert_large(large(*link), child, allocator);
   }
 }
 
-Node* child_remove(ChildSet*& link, const ChildName& name, Account& account) {
+Node* child_remove(ChildSet*& link, const ChildName& name, Allocator& allocator) {
   assert(child_find(link, name) != nullptr);
-  if (link->form == ChildForm::kSmall) return remove_small(link, name, account);
-  own_large(link, account);
-  Node* child = remove_large(large(*link), name, account);
-  if (large(*link).large_count <= kLargeLeast) demote(link, account);
+  if (link->form == ChildForm::kSmall) return remove_small(link, name, allocator);
+  own_large(link, allocator);
+  Node* child = remove_large(large(*link), name, allocator);
+  if (large(*link).large_count <= kLargeLeast) demote(link, allocator);
   return child;
 }
 

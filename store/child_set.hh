@@ -82,15 +82,15 @@ struct LargeSet : ChildSet {
 
 /// Where the pointer to the child called `name` is, owned; nullptr if there is no such child (or no
 /// set).
-[[nodiscard]] Node** child_own(ChildSet*& link, const ChildName& name, Account& account);
+[[nodiscard]] Node** child_own(ChildSet*& link, const ChildName& name, Allocator& allocator);
 
 /// Adds `child` (its only reference) as the newest. REQUIRES: no child has its name. If this throws
 /// std::bad_alloc, nothing has changed and `child` is still the caller's.
-void child_insert(ChildSet*& link, Node* child, Account& account);
+void child_insert(ChildSet*& link, Node* child, Allocator& allocator);
 
 /// Takes the child called `name` out and returns it with its reference. REQUIRES: it exists. If
 /// this throws std::bad_alloc, no content has changed.
-[[nodiscard]] Node* child_remove(ChildSet*& link, const ChildName& name, Account& account);
+[[nodiscard]] Node* child_remove(ChildSet*& link, const ChildName& name, Allocator& allocator);
 
 /// See Node::append_child_names.
 bool child_names(const ChildSet* set, std::string& out, std::size_t offset, std::size_t limit);

@@ -82,8 +82,8 @@ struct ConflictRecord {
 /// What a run of the daemon knows of the history (Git) that lies beside its state.
 struct HistoryMark {
   bool off = false;  ///< it keeps none
-  /// off: up to this Seq the history is of this state. On: from this Seq on it is, and what it has
-  /// below is of another time; 0: all of it is of this state.
+  /// off: up to this Seq the history is of this state. On: from this Seq on it is, and its earlier
+  /// commits belong to a state that was lost or replaced; 0: all of it is of this state.
   Seq seq = 0;
   friend bool operator==(const HistoryMark&, const HistoryMark&) = default;
 };

@@ -54,14 +54,14 @@ Split split(std::string_view path) noexcept {
 
 Tree::Tree(TreeStats& stats, PermRef root_perms, PermRef introduce_perms, PermRef release_perms)
     : stats_(&stats) {
-  Account account(stats, bytes_);
-  const auto make = [&account](std::string_view name, PermRef perms) {
+  Allocator allocator(stats, bytes_);
+  const auto make = [&allocator](std::string_view name, PermRef perms) {
     return TreeImpl::make({.name = name,
                            .name_hash = ChildName::whole(name).hash,
                            .value = {},
                            .perms = std::move(perms),
                            .generation = 0},
-                          account);
+                          allocator);
   };
   // If one throws, those before it go.
   struct Guard {
@@ -210,29 +210,29 @@ class TreeImpl::Attempt {
   std::size_t bytes_ = 0;
 };
 
-Node** TreeImpl::own_slot(Tree& tree, std::string_view path, Account& account) {
+Node** TreeImpl::own_slot(Tree& tree, std::string_view path, Allocator& allocator) {
   if (path.empty() || path.front() != '/') return nullptr;
   Node** slot = &tree.root_;
   if (path.size() == 1) return slot;
   std::size_t from = 1;
   do {
-    own(*slot, account);
+    own(*slot, allocator);
     const ChildName name = ChildName::scan(path, from);
-    slot = child_own((*slot)->children_, name, account);
+    slot = child_own((*slot)->children_, name, allocator);
     from += name.size + std::size_t{1};
   } while (slot != nullptr && from <= path.size());
   return slot;
 }
 
-Node* TreeImpl::own_node(Tree& tree, std::string_view path, Account& account) {
-  Node** slot = own_slot(tree, path, account);
+Node* TreeImpl::own_node(Tree& tree, std::string_view path, Allocator& allocator) {
+  Node** slot = own_slot(tree, path, allocator);
   if (slot == nullptr) return nullptr;
-  own(*slot, account);
+  own(*slot, allocator);
   return *slot;
 }
 
-Node* TreeImpl::make_run(std::span<const Change> run, Seq seq, Seq step, Account& account) {
-  const std::size_t before = account.reachable();
+Node* TreeImpl::make_run(std::span<const Change> run, Seq seq, Seq step, Allocator& allocator) {
+  const std::size_t before = allocator.reachable();
   Node* made = nullptr;
   try {
     for (std::size_t i = run.size(); i-- > 0;) {
@@ -244,19 +244,19 @@ Node* TreeImpl::make_run(std::span<const Change> run, Seq seq, Seq step, Account
                          .value = run[i].value,
                          .perms = run[i].perms,
                          .generation = seq + change * step},
-                        account);
+                        allocator);
       Node* const child = std::exchange(made, node);
       if (child == nullptr) continue;
       try {
-        child_insert(node->children_, child, account);
+        child_insert(node->children_, child, allocator);
       } catch (...) {
-        Reaper(account.stats()).drop(child);
+        Reaper(allocator.stats()).drop(child);
         throw;
       }
     }
   } catch (...) {
-    Reaper(account.stats()).drop(made);
-    account.leave(account.reachable() - before);
+    Reaper(allocator.stats()).drop(made);
+    allocator.leave(allocator.reachable() - before);
     throw;
   }
   return made;
@@ -271,20 +271,20 @@ bool TreeImpl::create(Tree& tree, std::span<const Change> run, Seq seq, Seq step
     }
   }
   const Split first = split(run.front().path);
-  Account account(*tree.stats_, tree.bytes_);
+  Allocator allocator(*tree.stats_, tree.bytes_);
   Attempt attempt(tree);
-  Node* parent = own_node(tree, first.parent, account);
+  Node* parent = own_node(tree, first.parent, allocator);
   if (parent == nullptr) return false;
   if (child_find(parent->children_, ChildName::whole(first.name)) != nullptr) return false;
 
-  const std::size_t before = account.reachable();
-  Node* made = make_run(run, seq, step, account);
-  const std::size_t bytes = account.reachable() - before;
+  const std::size_t before = allocator.reachable();
+  Node* made = make_run(run, seq, step, allocator);
+  const std::size_t bytes = allocator.reachable() - before;
   try {
-    child_insert(parent->children_, made, account);
+    child_insert(parent->children_, made, allocator);
   } catch (...) {
-    account.leave(bytes);
-    Reaper(account.stats()).drop(made);
+    allocator.leave(bytes);
+    Reaper(allocator.stats()).drop(made);
     throw;
   }
   parent->generation_ = seq;
@@ -294,11 +294,11 @@ bool TreeImpl::create(Tree& tree, std::span<const Change> run, Seq seq, Seq step
 }
 
 bool TreeImpl::write(Tree& tree, const Change& change, Seq seq) {
-  Account account(*tree.stats_, tree.bytes_);
+  Allocator allocator(*tree.stats_, tree.bytes_);
   Attempt attempt(tree);
-  Node** slot = own_slot(tree, change.path, account);
+  Node** slot = own_slot(tree, change.path, allocator);
   if (slot == nullptr) return false;
-  set_value(*slot, change.value, seq, account);
+  set_value(*slot, change.value, seq, allocator);
   attempt.succeed();
   return true;
 }
@@ -306,28 +306,28 @@ bool TreeImpl::write(Tree& tree, const Change& change, Seq seq) {
 bool TreeImpl::remove(Tree& tree, const Change& change, Seq seq) {
   const Split path = split(change.path);
   if (path.name.empty()) return false;
-  Account account(*tree.stats_, tree.bytes_);
+  Allocator allocator(*tree.stats_, tree.bytes_);
   Attempt attempt(tree);
-  Node* parent = own_node(tree, path.parent, account);
+  Node* parent = own_node(tree, path.parent, allocator);
   if (parent == nullptr) return false;
   const ChildName name = ChildName::whole(path.name);
   Node* found = child_find(parent->children_, name);
   if (found == nullptr) return false;
   const Extent extent = measure(*found);
-  Node* node = child_remove(parent->children_, name, account);
+  Node* node = child_remove(parent->children_, name, allocator);
   parent->generation_ = seq;
   tree.node_count_ -= extent.nodes;
   tree.bytes_ -= extent.bytes;
   attempt.succeed();
-  Reaper(account.stats()).drop(node);
+  Reaper(allocator.stats()).drop(node);
   return true;
 }
 
 bool TreeImpl::set_perms(Tree& tree, const Change& change, Seq seq) {
   if (!change.perms) return false;
-  Account account(*tree.stats_, tree.bytes_);
+  Allocator allocator(*tree.stats_, tree.bytes_);
   Attempt attempt(tree);
-  Node* node = own_node(tree, change.path, account);
+  Node* node = own_node(tree, change.path, allocator);
   if (node == nullptr) return false;
   node->perms_ = change.perms;
   node->generation_ = seq;
@@ -337,9 +337,9 @@ bool TreeImpl::set_perms(Tree& tree, const Change& change, Seq seq) {
 
 bool TreeImpl::set_special(Tree& tree, std::string_view path, PermRef perms, Seq seq) {
   if (!perms || (path != kIntroduce && path != kRelease)) return false;
-  Account account(*tree.stats_, tree.bytes_);
+  Allocator allocator(*tree.stats_, tree.bytes_);
   Node*& link = path == kIntroduce ? tree.introduce_ : tree.release_;
-  own(link, account);
+  own(link, allocator);
   link->perms_ = std::move(perms);
   link->generation_ = seq;
   return true;

@@ -30,9 +30,9 @@ inline void free_block(TreeStats& stats, void* block, std::size_t chunk) noexcep
 
 /// Where a change counts its memory: `stats` is what is alive in any version, `reachable` what
 /// the version being changed reaches.
-class Account {
+class Allocator {
  public:
-  Account(TreeStats& stats, std::size_t& reachable) noexcept
+  Allocator(TreeStats& stats, std::size_t& reachable) noexcept
       : stats_(stats), reachable_(reachable) {}
 
   /// A block of `chunk` bytes (from chunk_size()), alive and reachable. Throws std::bad_alloc.

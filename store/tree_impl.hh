@@ -42,13 +42,13 @@ class TreeImpl {
     Seq generation = 0;
   };
   /// A node with one reference and no children. REQUIRES: name and value within the limits.
-  [[nodiscard]] static Node* make(NodeContent content, Account& account);
+  [[nodiscard]] static Node* make(NodeContent content, Allocator& allocator);
   /// A node equal to `node` but for its value, generation and reference count (1); it takes part
   /// in the ownership of the children.
   [[nodiscard]] static Node* remake(const Node& node, std::string_view value, Seq generation,
-                                    Account& account);
+                                    Allocator& allocator);
   /// Makes `link` point to a node of this version alone. `link` itself must lie in such a node.
-  static void own(Node*& link, Account& account);
+  static void own(Node*& link, Allocator& allocator);
 
   static void destroy(Node& node) noexcept { node.~Node(); }
   static void reference(Node* node) noexcept { ++node->references_; }
@@ -71,26 +71,26 @@ class TreeImpl {
 
   /// Where the pointer to the node at `path` is, the way to it owned; nullptr if there is no such
   /// node. The node itself may be shared.
-  [[nodiscard]] static Node** own_slot(Tree& tree, std::string_view path, Account& account);
+  [[nodiscard]] static Node** own_slot(Tree& tree, std::string_view path, Allocator& allocator);
   /// The node at `path`, owned; nullptr if there is none.
-  [[nodiscard]] static Node* own_node(Tree& tree, std::string_view path, Account& account);
+  [[nodiscard]] static Node* own_node(Tree& tree, std::string_view path, Allocator& allocator);
   /// The nodes of a run, the deepest made first: its top, with one reference. Strong.
   [[nodiscard]] static Node* make_run(std::span<const Change> run, Seq seq, Seq step,
-                                      Account& account);
+                                      Allocator& allocator);
   /// A run of creations: the tree sees all of them or none.
   [[nodiscard]] static bool create(Tree& tree, std::span<const Change> run, Seq seq, Seq step);
   [[nodiscard]] static bool write(Tree& tree, const Change& change, Seq seq);
   [[nodiscard]] static bool remove(Tree& tree, const Change& change, Seq seq);
   [[nodiscard]] static bool set_perms(Tree& tree, const Change& change, Seq seq);
   [[nodiscard]] static bool set_special(Tree& tree, std::string_view path, PermRef perms, Seq seq);
-  static void set_value(Node*& link, std::string_view value, Seq generation, Account& account);
+  static void set_value(Node*& link, std::string_view value, Seq generation, Allocator& allocator);
   [[nodiscard]] static bool load(Tree& tree, std::string_view path, std::string_view value,
                                  PermRef perms, Seq generation);
   class Attempt;
-  [[nodiscard]] static Node* load_parent(Tree& tree, std::string_view path, Account& account);
+  [[nodiscard]] static Node* load_parent(Tree& tree, std::string_view path, Allocator& allocator);
 
  private:
-  [[nodiscard]] static Node* construct(const NodeContent& content, Account& account);
+  [[nodiscard]] static Node* construct(const NodeContent& content, Allocator& allocator);
 };
 
 }  // namespace vxs::store

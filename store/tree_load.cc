@@ -9,7 +9,7 @@ namespace vxs::store {
 
 void Tree::forget_load_cursor() const noexcept { load_cursor_.reset(); }
 
-Node* TreeImpl::load_parent(Tree& tree, std::string_view path, Account& account) {
+Node* TreeImpl::load_parent(Tree& tree, std::string_view path, Allocator& allocator) {
   if (tree.load_cursor_ == nullptr) tree.load_cursor_ = std::make_unique<LoadCursor>();
   LoadCursor& cursor = *tree.load_cursor_;
   const std::size_t length = path.rfind('/');
@@ -24,16 +24,16 @@ Node* TreeImpl::load_parent(Tree& tree, std::string_view path, Account& account)
   steps.clear();
   const std::string_view parent = path.substr(0, length == 0 ? 1 : length);
   Node** slot = &tree.root_;
-  own(*slot, account);
+  own(*slot, allocator);
   steps.push_back({*slot, 0});
   for (std::size_t from = 1; from < parent.size();) {
     const ChildName name = ChildName::scan(parent, from);
-    slot = child_own((*slot)->children_, name, account);
+    slot = child_own((*slot)->children_, name, allocator);
     if (slot == nullptr) {
       steps.clear();
       return nullptr;
     }
-    own(*slot, account);
+    own(*slot, allocator);
     from += name.size + std::size_t{1};
     if (from == parent.size()) {  // "/a/"
       steps.clear();
@@ -56,9 +56,9 @@ bool Tree::load(std::string_view path, std::string_view value, PermRef perms, Se
 
 bool TreeImpl::load(Tree& tree, std::string_view path, std::string_view value, PermRef perms,
                     Seq generation) {
-  Account account(*tree.stats_, tree.bytes_);
+  Allocator allocator(*tree.stats_, tree.bytes_);
   if (path.size() == 1) {
-    set_value(tree.root_, value, generation, account);
+    set_value(tree.root_, value, generation, allocator);
     tree.root_->perms_ = std::move(perms);
     tree.forget_load_cursor();  // it may have moved
     return true;
@@ -66,7 +66,7 @@ bool TreeImpl::load(Tree& tree, std::string_view path, std::string_view value, P
   const std::string_view text = path.substr(path.rfind('/') + 1);
   if (text.empty() || text.size() > kMaxNameBytes) return false;
   try {
-    Node* parent = load_parent(tree, path, account);
+    Node* parent = load_parent(tree, path, allocator);
     if (parent == nullptr) return false;
     const ChildName name = ChildName::whole(text);
     if (child_find(parent->children_, name) != nullptr) return false;
@@ -78,13 +78,13 @@ bool TreeImpl::load(Tree& tree, std::string_view path, std::string_view value, P
                        .value = value,
                        .perms = std::move(perms),
                        .generation = generation},
-                      account);
+                      allocator);
     cursor.steps.back().node = node;
     try {
-      child_insert(parent->children_, node, account);
+      child_insert(parent->children_, node, allocator);
     } catch (...) {
-      account.leave(chunk(*node));
-      Reaper(account.stats()).drop(node);
+      allocator.leave(chunk(*node));
+      Reaper(allocator.stats()).drop(node);
       throw;
     }
   } catch (...) {

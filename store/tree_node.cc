@@ -58,10 +58,10 @@ void NodeCursor::find_node() noexcept {
   }
 }
 
-Node* TreeImpl::construct(const NodeContent& content, Account& account) {
+Node* TreeImpl::construct(const NodeContent& content, Allocator& allocator) {
   const std::size_t chunk = chunk_size(sizeof(Node) + content.name.size() + content.value.size());
-  Node* node = new (account.allocate(chunk)) Node;
-  ++account.stats().total_nodes;
+  Node* node = new (allocator.allocate(chunk)) Node;
+  ++allocator.stats().total_nodes;
   node->name_hash_ = content.name_hash;
   node->value_size_ = static_cast<std::uint32_t>(content.value.size());
   node->name_size_ = static_cast<std::uint16_t>(content.name.size());
@@ -76,35 +76,37 @@ Node* TreeImpl::construct(const NodeContent& content, Account& account) {
   return node;
 }
 
-Node* TreeImpl::make(NodeContent content, Account& account) {
+Node* TreeImpl::make(NodeContent content, Allocator& allocator) {
   assert(content.name.size() <= kMaxNameBytes && content.value.size() <= kMaxValueBytes);
-  Node* node = construct(content, account);
+  Node* node = construct(content, allocator);
   node->perms_ = std::move(content.perms);
   return node;
 }
 
-Node* TreeImpl::remake(const Node& node, std::string_view value, Seq generation, Account& account) {
+Node* TreeImpl::remake(const Node& node, std::string_view value, Seq generation,
+                       Allocator& allocator) {
   Node* made = construct({.name = node.name(),
                           .name_hash = node.name_hash_,
                           .value = value,
                           .perms = {},
                           .generation = generation},
-                         account);
+                         allocator);
   made->perms_ = node.perms_;
   made->children_ = node.children_;
   child_set_reference(made->children_);
   return made;
 }
 
-void TreeImpl::own(Node*& link, Account& account) {
+void TreeImpl::own(Node*& link, Allocator& allocator) {
   Node* shared = link;
   if (shared->references_ == 1) return;
-  link = remake(*shared, shared->value(), shared->generation_, account);
+  link = remake(*shared, shared->value(), shared->generation_, allocator);
   --shared->references_;
-  account.leave(chunk(*shared));
+  allocator.leave(chunk(*shared));
 }
 
-void TreeImpl::set_value(Node*& link, std::string_view value, Seq generation, Account& account) {
+void TreeImpl::set_value(Node*& link, std::string_view value, Seq generation,
+                         Allocator& allocator) {
   Node& node = *link;
   if (node.references_ == 1) {
     const std::size_t need = sizeof(Node) + node.name_size_ + value.size();
@@ -118,10 +120,10 @@ void TreeImpl::set_value(Node*& link, std::string_view value, Seq generation, Ac
       return;
     }
   }
-  Node* made = remake(node, value, generation, account);
-  account.leave(chunk(node));
+  Node* made = remake(node, value, generation, allocator);
+  allocator.leave(chunk(node));
   link = made;
-  Reaper(account.stats()).drop(&node);
+  Reaper(allocator.stats()).drop(&node);
 }
 
 void Reaper::drop(Node* node) noexcept {

@@ -69,7 +69,7 @@ std::optional<FormerConfiguration> former_configuration(
     const supervisor::Inheritance& inheritance) {
   if (inheritance.update == supervisor::UpdateRole::kTrial) return std::nullopt;
   const auto kept = std::ranges::find(inheritance.descriptors, supervisor::kConfigurationName,
-                                      &supervisor::Kept::name);
+                                      &supervisor::KeptDescriptor::name);
   if (kept == inheritance.descriptors.end()) return std::nullopt;
   const std::string content = content_of(kept->fd.get());
   std::string_view rest = content;

@@ -141,7 +141,7 @@ int say(const config::EarlyExit& exit) {
 }
 
 supervisor::ServiceManager find_service_manager() {
-  std::vector<supervisor::Kept> unused;
+  std::vector<supervisor::KeptDescriptor> unused;
   return supervisor::ServiceManager::from_environment(unused);
 }
 

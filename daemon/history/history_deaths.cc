@@ -27,7 +27,7 @@ struct HistoryDeaths::Words {
 
 /// Written, not mapped: if somebody shortens the file or fills the disk, a store to a mapped page
 /// would end the daemon.
-struct HistoryDeaths::Kept {
+struct HistoryDeaths::Note {
   Words words{};
   Seq working_at = kOpening;
   process::Descriptor file{};
@@ -43,7 +43,7 @@ constexpr std::size_t kStackBytes = 64 << 10;
 constexpr int kSignals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
 
 // A signal handler is given nothing else to find them by.
-thread_local HistoryDeaths::Kept* kept_of_thread = nullptr;
+thread_local HistoryDeaths::Note* note_of_thread = nullptr;
 struct sigaction handled_before[std::size(kSignals)];
 
 void restore(int number) {
@@ -60,13 +60,13 @@ bool is_own_doing(int number, const siginfo_t& info) {
 /// When this handler returns, the instruction, or abort(), raises the signal again, for the handler
 /// that was there before.
 void note_death(int number, siginfo_t* info, void* /*context*/) {
-  if (HistoryDeaths::Kept* kept = kept_of_thread; kept != nullptr) {
+  if (HistoryDeaths::Note* note = note_of_thread; note != nullptr) {
     if (is_own_doing(number, *info)) {
-      kept_of_thread = nullptr;
-      auto& words = kept->words;
-      words.deaths = words.died_at == kept->working_at ? words.deaths + 1 : 1;
-      words.died_at = kept->working_at;
-      kept->write();
+      note_of_thread = nullptr;
+      auto& words = note->words;
+      words.deaths = words.died_at == note->working_at ? words.deaths + 1 : 1;
+      words.died_at = note->working_at;
+      note->write();
     }
   }
   restore(number);
@@ -88,28 +88,28 @@ tl::expected<std::unique_ptr<HistoryDeaths>, std::string> HistoryDeaths::watch(
   const auto failed = [&] {
     return tl::unexpected(fmt::format("{}: {}", file, std::strerror(errno)));
   };
-  auto kept = std::make_unique<Kept>();
-  kept->file.reset(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-  if (!kept->file) return failed();
-  Words& words = kept->words;
-  const ssize_t size = ::pread(kept->file.get(), &words, sizeof words, 0);
+  auto note = std::make_unique<Note>();
+  note->file.reset(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  if (!note->file) return failed();
+  Words& words = note->words;
+  const ssize_t size = ::pread(note->file.get(), &words, sizeof words, 0);
   if (size < 0) return failed();
   const std::uint64_t hashed = std::hash<std::string>{}(version);
   if (size != sizeof words || words.magic != kMagic || words.version != hashed) {
     words = {kMagic, hashed, 0, 0, 0};
     // Now, so that a full disk is met here: there is room for it then.
-    if (::pwrite(kept->file.get(), &words, sizeof words, 0) != sizeof words) return failed();
+    if (::pwrite(note->file.get(), &words, sizeof words, 0) != sizeof words) return failed();
   }
-  return std::unique_ptr<HistoryDeaths>(new HistoryDeaths(std::move(kept)));
+  return std::unique_ptr<HistoryDeaths>(new HistoryDeaths(std::move(note)));
 }
 
-HistoryDeaths::HistoryDeaths(std::unique_ptr<Kept> kept)
-    : kept_(std::move(kept)), stack_(std::make_unique<char[]>(kStackBytes)) {
+HistoryDeaths::HistoryDeaths(std::unique_ptr<Note> note)
+    : note_(std::move(note)), stack_(std::make_unique<char[]>(kStackBytes)) {
   stack_t stack{};
   stack.ss_sp = stack_.get();
   stack.ss_size = kStackBytes;
   ::sigaltstack(&stack, &stack_before_);
-  kept_of_thread = kept_.get();
+  note_of_thread = note_.get();
   struct sigaction action {};
   action.sa_sigaction = note_death;
   action.sa_flags = SA_SIGINFO | SA_ONSTACK;
@@ -121,20 +121,20 @@ HistoryDeaths::HistoryDeaths(std::unique_ptr<Kept> kept)
 }
 
 HistoryDeaths::~HistoryDeaths() {
-  kept_of_thread = nullptr;
+  note_of_thread = nullptr;
   for (const int number : kSignals) restore(number);
   ::sigaltstack(&stack_before_, nullptr);
 }
 
-void HistoryDeaths::begin(Seq seq) noexcept { kept_->working_at = seq; }
+void HistoryDeaths::begin(Seq seq) noexcept { note_->working_at = seq; }
 
 unsigned HistoryDeaths::at(Seq seq) const noexcept {
-  return kept_->words.died_at == seq ? static_cast<unsigned>(kept_->words.deaths) : 0;
+  return note_->words.died_at == seq ? static_cast<unsigned>(note_->words.deaths) : 0;
 }
 
 void HistoryDeaths::forget() noexcept {
-  kept_->words.deaths = 0;
-  kept_->write();
+  note_->words.deaths = 0;
+  note_->write();
 }
 
 }  // namespace vxs::daemon

@@ -40,12 +40,12 @@ class HistoryDeaths {
   void forget() noexcept;
 
   struct Words;
-  struct Kept;
+  struct Note;
 
  private:
-  explicit HistoryDeaths(std::unique_ptr<Kept> kept);
+  explicit HistoryDeaths(std::unique_ptr<Note> note);
 
-  std::unique_ptr<Kept> kept_;
+  std::unique_ptr<Note> note_;
   std::unique_ptr<char[]> stack_;  ///< for the handler: the thread's own may be used up
   stack_t stack_before_{};
 };

@@ -12,9 +12,9 @@ constinit const std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers = 
     table[static_cast<std::size_t>(type)] = entry;
   };
   set(MessageType::kControl, {.handler = handle_control, .privileged = true});
-  set(MessageType::kDirectory, {.handler = handle_directory});
-  set(MessageType::kRead, {.handler = handle_read});
-  set(MessageType::kGetPerms, {.handler = handle_get_perms});
+  set(MessageType::kDirectory, {.parser = parse_directory});
+  set(MessageType::kRead, {.parser = parse_read});
+  set(MessageType::kGetPerms, {.parser = parse_get_perms});
   set(MessageType::kWatch, {.handler = handle_watch, .transactional = false});
   set(MessageType::kUnwatch, {.handler = handle_unwatch, .transactional = false});
   set(MessageType::kTransactionStart, {.handler = handle_transaction_start});
@@ -22,16 +22,16 @@ constinit const std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers = 
   set(MessageType::kIntroduce, {.handler = handle_introduce, .privileged = true});
   set(MessageType::kRelease, {.handler = handle_release, .privileged = true});
   set(MessageType::kGetDomainPath, {.handler = handle_get_domain_path});
-  set(MessageType::kWrite, {.handler = handle_write});
-  set(MessageType::kMkdir, {.handler = handle_mkdir});
-  set(MessageType::kRm, {.handler = handle_rm});
-  set(MessageType::kSetPerms, {.handler = handle_set_perms});
+  set(MessageType::kWrite, {.parser = parse_write});
+  set(MessageType::kMkdir, {.parser = parse_mkdir});
+  set(MessageType::kRm, {.parser = parse_rm});
+  set(MessageType::kSetPerms, {.parser = parse_set_perms});
   set(MessageType::kIsDomainIntroduced,
       {.handler = handle_is_domain_introduced, .privileged = true});
   set(MessageType::kResume, {.handler = handle_resume, .privileged = true});
   set(MessageType::kSetTarget, {.handler = handle_set_target, .privileged = true});
   set(MessageType::kResetWatches, {.handler = handle_reset_watches});
-  set(MessageType::kDirectoryPart, {.handler = handle_directory_part});
+  set(MessageType::kDirectoryPart, {.parser = parse_directory_part});
   // Unprivileged callers may ask for their own features (B19): the handler looks.
   set(MessageType::kGetFeature, {.handler = handle_get_feature});
   set(MessageType::kSetFeature, {.handler = handle_set_feature, .privileged = true});

@@ -1,5 +1,4 @@
-// The handlers of all message types, a file per family; kHandlers (request.hh) is their
-// table.
+// The parsers and handlers of all message types, a file per family. kHandlers is their table.
 #pragma once
 
 #include "daemon/server/request.hh"
@@ -7,14 +6,14 @@
 namespace vxs::daemon {
 
 // handlers_store.cc (B1..B8)
-Reply handle_read(Server& server, const Request& request);
-Reply handle_write(Server& server, const Request& request);
-Reply handle_mkdir(Server& server, const Request& request);
-Reply handle_rm(Server& server, const Request& request);
-Reply handle_directory(Server& server, const Request& request);
-Reply handle_directory_part(Server& server, const Request& request);
-Reply handle_get_perms(Server& server, const Request& request);
-Reply handle_set_perms(Server& server, const Request& request);
+Parsed parse_read(Server& server, const Request& request);
+Parsed parse_write(Server& server, const Request& request);
+Parsed parse_mkdir(Server& server, const Request& request);
+Parsed parse_rm(Server& server, const Request& request);
+Parsed parse_directory(Server& server, const Request& request);
+Parsed parse_directory_part(Server& server, const Request& request);
+Parsed parse_get_perms(Server& server, const Request& request);
+Parsed parse_set_perms(Server& server, const Request& request);
 
 // handlers_watch.cc (B9..B11)
 Reply handle_watch(Server& server, const Request& request);

@@ -11,18 +11,14 @@ using transactions::Operation;
 using transactions::OperationKind;
 
 /// A request whose payload is one path.
-Reply run_on_path(Server& server, const Request& request, OperationKind kind,
+Parsed parse_path(Server& server, const Request& request, OperationKind kind,
                   Names names = Names::kOrdinary, std::size_t names_room = 0) {
   const auto argument = protocol::one_argument(request.payload);
-  if (!argument) return reply_error(argument.error());
+  if (!argument) return tl::unexpected(argument.error());
   const auto path = server.canonical_path(request.connection, *argument, names);
-  if (!path) return reply_error(path.error());
-  return server.run(request, Operation{.kind = kind,
-                                       .path = *path,
-                                       .value = {},
-                                       .perms = {},
-                                       .offset = 0,
-                                       .names_room = names_room});
+  if (!path) return tl::unexpected(path.error());
+  return Operation{
+      .kind = kind, .path = *path, .value = {}, .perms = {}, .offset = 0, .names_room = names_room};
 }
 
 /// B8.4: binds each entry to the life of its domain that exists now; an unknown domain's entry
@@ -51,68 +47,66 @@ tl::expected<void, Error> bind_incarnations(Server& server, const Connection& co
 
 }  // namespace
 
-Reply handle_read(Server& server, const Request& request) {
-  return run_on_path(server, request, OperationKind::kRead);
+Parsed parse_read(Server& server, const Request& request) {
+  return parse_path(server, request, OperationKind::kRead);
 }
-Reply handle_mkdir(Server& server, const Request& request) {
-  return run_on_path(server, request, OperationKind::kMkdir);
+Parsed parse_mkdir(Server& server, const Request& request) {
+  return parse_path(server, request, OperationKind::kMkdir);
 }
-Reply handle_rm(Server& server, const Request& request) {
-  return run_on_path(server, request, OperationKind::kRm);
+Parsed parse_rm(Server& server, const Request& request) {
+  return parse_path(server, request, OperationKind::kRm);
 }
-Reply handle_directory(Server& server, const Request& request) {
+Parsed parse_directory(Server& server, const Request& request) {
   const bool whole = server.delivery().sends_long_directories(request.connection);
-  return run_on_path(server, request, OperationKind::kDirectory, Names::kOrdinary,
-                     whole ? transactions::kWholeDirectory : 0);
+  return parse_path(server, request, OperationKind::kDirectory, Names::kOrdinary,
+                    whole ? transactions::kWholeDirectory : 0);
 }
-Reply handle_get_perms(Server& server, const Request& request) {
-  return run_on_path(server, request, OperationKind::kGetPerms, Names::kSpecialToo);
+Parsed parse_get_perms(Server& server, const Request& request) {
+  return parse_path(server, request, OperationKind::kGetPerms, Names::kSpecialToo);
 }
 
-Reply handle_write(Server& server, const Request& request) {
+Parsed parse_write(Server& server, const Request& request) {
   const auto parts = protocol::split_first(request.payload);
-  if (!parts) return reply_error(parts.error());
+  if (!parts) return tl::unexpected(parts.error());
   const auto path = server.canonical_path(request.connection, parts->first, Names::kOrdinary);
-  if (!path) return reply_error(path.error());
-  return server.run(
-      request,
-      Operation{.kind = OperationKind::kWrite, .path = *path, .value = parts->rest, .perms = {}});
+  if (!path) return tl::unexpected(path.error());
+  return Operation{.kind = OperationKind::kWrite, .path = *path, .value = parts->rest, .perms = {}};
 }
 
-Reply handle_directory_part(Server& server, const Request& request) {
+Parsed parse_directory_part(Server& server, const Request& request) {
   const auto strings = protocol::split_strings<2>(request.payload);
-  if (strings.count != 2) return reply_error(Error::kInval);
+  if (strings.count != 2) return tl::unexpected(Error::kInval);
   const auto path = server.canonical_path(request.connection, strings.at[0], Names::kOrdinary);
-  if (!path) return reply_error(path.error());
-  return server.run(request, Operation{.kind = OperationKind::kDirectoryPart,
-                                       .path = *path,
-                                       .value = {},
-                                       .perms = {},
-                                       .offset = protocol::parse_part_offset(strings.at[1])});
+  if (!path) return tl::unexpected(path.error());
+  return Operation{.kind = OperationKind::kDirectoryPart,
+                   .path = *path,
+                   .value = {},
+                   .perms = {},
+                   .offset = protocol::parse_part_offset(strings.at[1])};
 }
 
-Reply handle_set_perms(Server& server, const Request& request) {
-  if (protocol::count_strings(request.payload) < 2) return reply_error(Error::kInval);
+Parsed parse_set_perms(Server& server, const Request& request) {
+  if (protocol::count_strings(request.payload) < 2) return tl::unexpected(Error::kInval);
   if (Account* account = request.connection.account.get()) {  // B8.2
     const std::size_t entries = protocol::count_strings(request.payload) - 1;
     if (!account->allows(config::Quota::kNodePermissions, entries)) {
       account->hit(config::Quota::kNodePermissions);
-      return reply_error(Error::kNospc);
+      return tl::unexpected(Error::kNospc);
     }
     account->saw(config::Quota::kNodePermissions, entries);
   }
   const auto parts = protocol::split_first(request.payload);
-  if (!parts) return reply_error(parts.error());
+  if (!parts) return tl::unexpected(parts.error());
   auto entries = protocol::parse_perm_entries(parts->rest);
-  if (!entries) return reply_error(entries.error());
+  if (!entries) return tl::unexpected(entries.error());
   const auto bound = bind_incarnations(server, request.connection, *entries);
-  if (!bound) return reply_error(bound.error());
+  if (!bound) return tl::unexpected(bound.error());
   const auto path = server.canonical_path(request.connection, parts->first, Names::kSpecialToo);
-  if (!path) return reply_error(path.error());
-  return server.run(request, Operation{.kind = OperationKind::kSetPerms,
-                                       .path = *path,
-                                       .value = {},
-                                       .perms = server.head().perm_table().intern(*entries)});
+  if (!path) return tl::unexpected(path.error());
+  return Operation{.kind = OperationKind::kSetPerms,
+                   .path = *path,
+                   .value = {},
+                   .perms = server.head().perm_table().intern(*entries)};
 }
 
 }  // namespace vxs::daemon

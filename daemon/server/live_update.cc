@@ -56,41 +56,41 @@ ControlResult LiveUpdate::set_file(const Connection& requester, std::string_view
     case UpdateHost::File::kGood:
       break;
   }
-  if (session_) return kActiveAlready;
+  if (draft_) return kActiveAlready;
   connection_ended(0);  // whoever waited for an outcome that is for nobody in particular is gone
-  session_ = Session{.connection = requester.id(), .file = std::move(name), .command_line = {}};
+  draft_ = Draft{.connection = requester.id(), .file = std::move(name), .command_line = {}};
   return "OK";
 }
 
 ControlResult LiveUpdate::set_command_line(const Connection& requester, std::string_view line) {
-  if (!session_ || session_->connection != requester.id()) return kNoneOfYours;
-  session_->command_line = std::string(line);
+  if (!draft_ || draft_->connection != requester.id()) return kNoneOfYours;
+  draft_->command_line = std::string(line);
   return "OK";
 }
 
 ControlResult LiveUpdate::give_up() {
-  if (!session_) return kNoneActive;
+  if (!draft_) return kNoneActive;
   if (parked_) {
     host_->cancel();
     finish("Live update was aborted.");
   }
-  session_.reset();
+  draft_.reset();
   return "OK";
 }
 
 std::optional<ControlResult> LiveUpdate::start(Connection& requester,
                                                const protocol::Header& header, ControlArgs args) {
-  if (outcome_ && is_for(*outcome_, requester, session_.has_value())) {
+  if (outcome_ && is_for(*outcome_, requester, draft_.has_value())) {
     std::string text = std::move(outcome_->text);
     outcome_.reset();
     if (host_ != nullptr) host_->answered();
     return text;
   }
-  if (!session_ || session_->connection != requester.id()) return kNoneOfYours;
+  if (!draft_ || draft_->connection != requester.id()) return kNoneOfYours;
   UpdateOrder order{.connection = requester.id(),
                     .ordinal = requester.ordinal,
-                    .file = session_->file,
-                    .command_line = session_->command_line};
+                    .file = draft_->file,
+                    .command_line = draft_->command_line};
   for (std::size_t i = 0; i < args.size(); ++i) {
     const bool has_value = i + 1 < args.size();
     if (args[i] == "-F") {
@@ -106,7 +106,7 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
   // The session goes on, as it does in the C daemon.
   if (order.version && (*order.version < 1 || *order.version > 2)) return kVersionNotSupported;
   if (auto begun = host_->begin(order); !begun) {
-    session_.reset();
+    draft_.reset();
     return std::move(begun.error());
   }
   parked_ = header;
@@ -117,8 +117,8 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
 void LiveUpdate::finish(std::string_view text) {
   if (!parked_) return;
   const protocol::Header header = *std::exchange(parked_, std::nullopt);
-  Connection* requester = server_.find_connection(session_->connection);
-  session_.reset();
+  Connection* requester = server_.find_connection(draft_->connection);
+  draft_.reset();
   if (requester == nullptr) return;
   std::string& reply = server_.scratch();
   reply.assign(text);
@@ -127,10 +127,10 @@ void LiveUpdate::finish(std::string_view text) {
 }
 
 void LiveUpdate::connection_ended(ConnectionId connection) {
-  if (session_ && session_->connection == connection) {
+  if (draft_ && draft_->connection == connection) {
     if (parked_) host_->cancel();
     parked_.reset();
-    session_.reset();
+    draft_.reset();
   }
   if (outcome_ && outcome_->connection == connection) {
     outcome_.reset();

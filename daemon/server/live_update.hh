@@ -82,7 +82,7 @@ class LiveUpdate {
   [[nodiscard]] bool has_outcome() const noexcept { return outcome_.has_value(); }
 
  private:
-  struct Session {
+  struct Draft {
     ConnectionId connection = 0;
     std::string file;
     std::optional<std::string> command_line;
@@ -96,7 +96,7 @@ class LiveUpdate {
 
   Server& server_;
   UpdateHost* host_ = nullptr;
-  std::optional<Session> session_;
+  std::optional<Draft> draft_;
   std::optional<protocol::Header> parked_;  ///< the session's `-s`
   std::optional<Outcome> outcome_;
 };

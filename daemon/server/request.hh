@@ -4,10 +4,13 @@
 #include <array>
 #include <string_view>
 
+#include <tl/expected.hpp>
+
 #include "daemon/server/connection.hh"
 #include "protocol/error.hh"
 #include "protocol/wire.hh"
 #include "transactions/branch.hh"
+#include "transactions/operation.hh"
 
 namespace vxs::daemon {
 
@@ -45,17 +48,20 @@ inline constexpr std::string_view kReplyOk{"OK\0", 3};
   return Reply{.ok = true, .data = data};
 }
 
-/// One handler per message type: parses the payload, checks in the order the conformance item says,
-/// acts through the Server.
+/// A request on the tree has a parser, which makes an operation of its payload. Any other has a
+/// handler, which also acts through the Server. Both check in the order the conformance item says.
+using Parsed = tl::expected<transactions::Operation, protocol::Error>;
+using Parser = Parsed (*)(Server& server, const Request& request);
 using Handler = Reply (*)(Server& server, const Request& request);
 
 struct HandlerEntry {
+  Parser parser = nullptr;
   Handler handler = nullptr;
   bool privileged = false;  ///< unprivileged callers get EACCES before anything is looked at (B0.3)
   bool transactional = true;  ///< looks up header.tx_id; false for WATCH and UNWATCH (B0.1)
 };
 
-/// By message type (handler_table.cc); handler is nullptr for a type that answers ENOSYS.
+/// By message type (handler_table.cc); a type without parser and handler answers ENOSYS.
 extern const std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers;
 
 }  // namespace vxs::daemon

@@ -17,6 +17,23 @@ Rings& rings_or_none(Rings* rings) {
   return rings != nullptr ? *rings : none;
 }
 
+/// The entry for the request's type. Sets `request.branch`. Error: the reply to the client.
+tl::expected<HandlerEntry, Error> look_up(Request& request) {
+  const Header& header = request.header;
+  const HandlerEntry entry =
+      header.type < kHandlers.size() ? kHandlers[header.type] : HandlerEntry{};
+  if (entry.parser == nullptr && entry.handler == nullptr) return tl::unexpected(Error::kNosys);
+  if (entry.privileged && !request.connection.caller().privileged) {
+    return tl::unexpected(Error::kAcces);
+  }
+  if (header.tx_id != 0 && entry.transactional) {
+    const auto found = request.connection.branches.find(header.tx_id);
+    if (found == request.connection.branches.end()) return tl::unexpected(Error::kNoent);
+    request.branch = found->second.get();
+  }
+  return entry;
+}
+
 }  // namespace
 
 Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clock,
@@ -45,95 +62,71 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
 Server::~Server() { head_.set_ledger(nullptr); }
 
 // --- the way of a request ------------------------------------------------------
-//
-//   handle()         1. admit the request, or let it wait
-//     carry_out()    2. find its handler, which parses the payload and calls run()
-//       run()        3. evaluate: the reply, and the changes
-//         commit()   4. record   5. change the tree   6. fire watches
-//     carry_out()    7. queue the reply
-//   end_of_pass()    8. let output leave that waited for the journal
 
 void Server::handle(Connection& connection, const Header& header, std::string_view payload) {
   assert(connection.ready());
   ++connection.ordinal;
   ++counters_.requests;
   if (observer_.wants(TraceSwitch::kIo)) observer_.request_in(connection, header, payload);
-
-  // 1. Admit. A request that waits goes on in carry_out_held().
+  // A request that has to wait goes on in carry_out_held().
   const Admission::Verdict verdict = admission_.admit(connection, header, payload);
   if (verdict != Admission::Verdict::kWait) carry_out(connection, header, payload, verdict);
 }
 
 void Server::carry_out(Connection& connection, const Header& header, std::string_view payload,
                        Admission::Verdict verdict) {
+  Request request{.connection = connection, .header = header, .payload = payload};
+  current_ = {connection.id(), connection.ordinal};
   // A copy, because a handler may end the connection.
   const bool is_guest = connection.account != nullptr;
   if (is_guest) {
     delivery_.begin_cause(connection);
     no_room_ = verdict == Admission::Verdict::kNoRoom;
   }
-
-  // 2. Find the handler and the transaction. Steps 3 to 6 happen within the handler.
-  Request request{.connection = connection, .header = header, .payload = payload};
-  const HandlerEntry entry =
-      header.type < kHandlers.size() ? kHandlers[header.type] : HandlerEntry{};
-  const bool in_transaction = header.tx_id != 0 && entry.transactional;
-  if (in_transaction) {
-    const auto found = connection.branches.find(header.tx_id);
-    if (found != connection.branches.end()) request.branch = found->second.get();
-  }
-  Reply reply;
-  if (entry.handler == nullptr) {
-    reply = reply_error(Error::kNosys);
-  } else if (entry.privileged && !connection.caller().privileged) {
-    reply = reply_error(Error::kAcces);
-  } else if (in_transaction && request.branch == nullptr) {
-    reply = reply_error(Error::kNoent);
-  } else {
-    current_ = {connection.id(), connection.ordinal};
-    reply = entry.handler(*this, request);
+  const auto finish = [&](const Reply& reply) {
     current_ = {};
-  }
-
-  // 7. Reply.
-  if (!reply.sent) delivery_.answer(request, reply);
-  if (is_guest) {
+    if (!reply.sent) delivery_.answer(request, reply);
+    if (!is_guest) return;
     no_room_ = false;
     delivery_.end_cause();
-  }
-}
+  };
 
-Reply Server::run(const Request& request, const transactions::Operation& operation) {
-  Connection& connection = request.connection;
+  // 1. Look up the type and the transaction. Watches, transactions and domains have handlers.
+  const auto entry = look_up(request);
+  if (!entry) return finish(reply_error(entry.error()));
+  if (entry->handler != nullptr) return finish(entry->handler(*this, request));
+
+  // 2. Parse the payload. A transaction keeps its changes on its branch until it ends.
+  const auto operation = entry->parser(*this, request);
+  if (!operation) return finish(reply_error(operation.error()));
   if (request.branch != nullptr) {
-    const auto answer = run_in_transaction(request, operation);
-    return Reply{.ok = answer.ok, .error = answer.error, .data = answer.data};
+    const auto answer = run_in_transaction(request, *operation);
+    return finish({.ok = answer.ok, .error = answer.error, .data = answer.data});
   }
-  // 3. Evaluate. Nothing changes yet.
+
+  // 3. Evaluate: the answer, and what would change. Reads end here.
   changes_.clear();
   const auto answer = transactions::evaluate(head_.tree(), head_.perm_table(), connection.caller(),
-                                             operation, changes_, scratch_);
-  Reply reply{.ok = answer.ok, .error = answer.error, .data = answer.data, .from_head = true};
-  if (answer.ok && !changes_.empty()) {
-    auto done = within_limits(connection, changes_);
-    if (done) {
-      const store::CommitRecord record = new_commit(connection.origin(), changes_);
-      done = commit(record);
-      if (done) connection.recorded(record.seq);
-    }
-    if (!done) reply = {.error = done.error(), .data = {}, .from_head = true};
-  }
-  return reply;
+                                             *operation, changes_, scratch_);
+  const Reply reply{.ok = answer.ok, .error = answer.error, .data = answer.data, .from_head = true};
+  if (!answer.ok || changes_.empty()) return finish(reply);
+
+  // 4. Record. If a quota or the journal refuses, nothing has changed.
+  const auto refuse = [&](Error why) { finish({.error = why, .data = {}, .from_head = true}); };
+  if (const auto fits = within_limits(connection, changes_); !fits) return refuse(fits.error());
+  const store::CommitRecord record = new_commit(connection.origin(), changes_);
+  if (const auto done = append(record, delivery_.causer()); !done) return refuse(done.error());
+  connection.recorded(record.seq);
+
+  // 5. Change the tree, and fire watches.
+  apply(record);
+
+  // 6. Reply. Reply and events leave after end_of_pass(), when the record is safe.
+  finish(reply);
 }
 
-tl::expected<void, Error> Server::commit(const store::CommitRecord& record,
-                                         transactions::Branch* branch) {
-  // 4. Record. A commit of the daemon's own is charged to no guest, even if a guest caused it.
-  const Connection* payer =
-      record.kind == store::CommitKind::kDaemon ? nullptr : delivery_.causer();
-  if (const auto appended = append(record, payer); !appended) return appended;
-
-  // 5. Change the tree. The paths of events come first, because they depend on the old tree.
+void Server::apply(const store::CommitRecord& record, transactions::Branch* branch) {
+  // The paths of events come first, because they depend on the old tree.
   const bool watched = watches_.size() != 0;
   const auto before = watched ? delivery_.find_events(record.changes, branch) : std::nullopt;
   if (branch != nullptr) {
@@ -147,17 +140,14 @@ tl::expected<void, Error> Server::commit(const store::CommitRecord& record,
   assert(fits);  // the changes were evaluated on this version of the tree
   if (with_xen_) lifecycle_.committed(record.changes);
   ++counters_.commits;
-
-  // 6. Fire watches.
   if (watched) delivery_.fire(record.seq, before, branch != nullptr);
-  return {};
 }
 
 Seq Server::end_of_pass() {
   if (admission_.holds_any()) carry_out_held();
   if (delivery_.has_unreported()) delivery_.report_more();
   if (lifecycle_.cleans_up()) lifecycle_.clean_up_some();
-  // 8. Release. By default each record is safe as it is appended, so no output waits for this.
+  // By default each record is safe as it is appended, so no output waits for this.
   if (log_.flush() == RecordLog::Flushed::kMoreIsSafe) delivery_.release();
   return delivery_.delivered_seq();
 }

@@ -207,9 +207,6 @@ class Server {
   /// Connection::canonical_path(), in memory that the next call overwrites.
   [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
       const Connection& connection, std::string_view raw, Names names);
-  /// Carries out a request on the tree. Inside a transaction (request.branch) its changes go to the
-  /// branch, otherwise they are committed.
-  [[nodiscard]] Reply run(const Request& request, const transactions::Operation& operation);
   [[nodiscard]] Reply start_transaction(Connection& connection);
   [[nodiscard]] Reply end_transaction(const Request& request, bool keep);
   void drop_branches(Connection& connection);
@@ -235,7 +232,7 @@ class Server {
 
  private:
   // server.cc
-  /// Carries out a request that was admitted, and queues its reply.
+  /// The way of a request that was admitted, from its bytes to its reply.
   void carry_out(Connection& connection, const protocol::Header& header, std::string_view payload,
                  Admission::Verdict verdict);
   /// Carries out the requests that waited and need not wait any longer.
@@ -245,10 +242,9 @@ class Server {
       const Connection& connection, std::span<const store::Change> changes) const;
   [[nodiscard]] store::CommitRecord new_commit(const store::Origin& origin,
                                                std::span<const store::Change> changes);
-  /// Appends the record, changes the tree, and queues watch events. `branch`: the transaction that
-  /// ends with this commit. Errors: kNospc, kIo if the journal refuses; then nothing changed.
-  [[nodiscard]] tl::expected<void, protocol::Error> commit(const store::CommitRecord& record,
-                                                           transactions::Branch* branch = nullptr);
+  /// Changes the tree by a record that was appended, and queues watch events. `branch`: the
+  /// transaction that ends with this commit.
+  void apply(const store::CommitRecord& record, transactions::Branch* branch = nullptr);
   /// Appends a record, and charges `payer` for its bytes if it is a guest. Errors: kNospc, kIo if
   /// the journal refuses it.
   [[nodiscard]] tl::expected<void, protocol::Error> append(const store::Record& record,

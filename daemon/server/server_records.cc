@@ -39,7 +39,10 @@ tl::expected<void, Error> Server::commit_daemon(std::span<const store::Change> c
   store::CommitRecord record = new_commit(origin, changes);
   record.kind = store::CommitKind::kDaemon;
   record.note = note;
-  return commit(record);
+  // No guest pays for the record, even if a guest caused it.
+  if (const auto appended = append(record, nullptr); !appended) return appended;
+  apply(record);
+  return {};
 }
 
 tl::expected<void, Error> Server::record_state(const store::StateChange& change,

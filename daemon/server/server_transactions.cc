@@ -167,11 +167,12 @@ Reply Server::end_transaction(const Request& request, bool keep) {
       record.kind = decision.commit;
       record.tx_id = id;
       record.base_seq = decision.base_seq;
-      if (const auto done = commit(record, &branch); !done) {
+      if (const auto done = append(record, delivery_.causer()); !done) {
         reply = reply_error(done.error());
         break;
       }
       connection.recorded(record.seq);
+      apply(record, &branch);
       connection.losses = 0;
       connection.read_set.reset();
       if (decision.commit == store::CommitKind::kMerge) ++counters_.merges;

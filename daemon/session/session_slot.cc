@@ -108,6 +108,8 @@ SessionSlot::Progress SessionSlot::progress() const noexcept {
 
 void SessionSlot::publish(const Progress& progress) noexcept {
   assert(progress.in_begin <= in_end() && progress.out_end <= output_.end());
+  assert(progress.out_begin <= sent());
+  assert(progress.log_begin <= progress.log_end && progress.log_end <= log_.end());
   session_layout::publish(*control_, Set{.in_begin = progress.in_begin,
                                          .handled = progress.handled,
                                          .out_begin = std::max(progress.out_begin, output_.begin()),

@@ -70,6 +70,9 @@ bool SessionStream::append(std::string_view bytes, std::string_view more) {
 bool SessionStream::rewrite(std::uint64_t from, std::string_view content,
                             std::uint64_t published_end) {
   assert(begin() <= from && from <= end());
+  assert(from > this->published_end()
+             ? published_end == this->published_end()
+             : from <= published_end && published_end <= from + content.size());
   const std::uint64_t kept = from - begin_;
   const std::uint64_t size = kept + content.size();
   if (from >= this->published_end() && from + content.size() <= end_) {

@@ -69,7 +69,7 @@ bool can_be_told(const std::vector<std::string>& words) {
 }  // namespace
 
 process::Descriptor Inheritance::take(std::string_view name) {
-  for (Kept& kept : descriptors) {
+  for (KeptDescriptor& kept : descriptors) {
     if (kept.name == name) return std::move(kept.fd);
   }
   return {};

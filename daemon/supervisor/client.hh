@@ -32,7 +32,7 @@ enum class UpdateRole : std::uint8_t {
 /// What a daemon finds at its start.
 struct Inheritance {
   /// In the order of their names. Empty: this is the first daemon, or the one before kept nothing.
-  std::vector<Kept> descriptors;
+  std::vector<KeptDescriptor> descriptors;
   std::uint64_t starts = 0;  ///< by this supervisor; 1: it never started another
   int previous_status = 0;   ///< how the daemon before ended, as wait(2) tells; 0: there was none
   UpdateRole update = UpdateRole::kNone;

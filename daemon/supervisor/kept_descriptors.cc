@@ -44,7 +44,7 @@ void make_ours(const std::string& name, int fd) {
 
 }  // namespace
 
-void KeptDescriptors::take_passed(std::vector<Kept> passed) {
+void KeptDescriptors::take_passed(std::vector<KeptDescriptor> passed) {
   for (auto& [name, fd] : passed) {
     make_ours(name, fd.get());
     kept_.insert_or_assign(std::move(name), std::move(fd));

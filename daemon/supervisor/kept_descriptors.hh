@@ -22,7 +22,7 @@ class KeptDescriptors {
   explicit KeptDescriptors(ServiceManager& manager) noexcept : manager_(manager) {}
 
   /// Takes the descriptors that the service manager kept for an earlier supervisor.
-  void take_passed(std::vector<Kept> passed);
+  void take_passed(std::vector<KeptDescriptor> passed);
   /// Replaces the one of this name.
   void keep(const std::string& name, process::Descriptor fd);
   /// False: there is none of this name.

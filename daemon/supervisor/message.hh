@@ -155,7 +155,7 @@ struct Message {
 };
 
 /// A descriptor with the name under which it is kept.
-struct Kept {
+struct KeptDescriptor {
   std::string name;
   process::Descriptor fd;
 };

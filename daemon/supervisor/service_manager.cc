@@ -67,7 +67,7 @@ int send_datagram(int socket, const std::string& text, int fd) {
 
 }  // namespace
 
-ServiceManager ServiceManager::from_environment(std::vector<Kept>& passed) {
+ServiceManager ServiceManager::from_environment(std::vector<KeptDescriptor>& passed) {
   ServiceManager manager;
   manager.address_ = take("NOTIFY_SOCKET");
   manager.restarts_us_ = take(kManagedVariable) == "1";
@@ -86,7 +86,7 @@ std::vector<std::string> ServiceManager::variables() const {
           fmt::format("{}={:d}", kManagedVariable, restarts_us_)};
 }
 
-void ServiceManager::take_passed(std::vector<Kept>& passed) {
+void ServiceManager::take_passed(std::vector<KeptDescriptor>& passed) {
   const std::string pid = take("LISTEN_PID");
   const auto count = number(take("LISTEN_FDS")).value_or(0);
   const std::string names = take("LISTEN_FDNAMES");

@@ -27,7 +27,7 @@ class ServiceManager {
   /// and takes them out of the environment. What the store held comes back in `passed`: valid,
   /// unique names only, anything else is closed and removed from the store. Call it before any
   /// thread is started.
-  [[nodiscard]] static ServiceManager from_environment(std::vector<Kept>& passed);
+  [[nodiscard]] static ServiceManager from_environment(std::vector<KeptDescriptor>& passed);
   /// "NAME=VALUE" for the environment of the program that this process becomes, so that its
   /// from_environment() goes on with the same manager. REQUIRES !has_pending().
   [[nodiscard]] std::vector<std::string> variables() const;
@@ -72,7 +72,7 @@ class ServiceManager {
     enum class Kind : std::uint8_t { kSay, kStore, kRemove } kind;
     std::string text;  ///< the state, or the name
   };
-  void take_passed(std::vector<Kept>& passed);
+  void take_passed(std::vector<KeptDescriptor>& passed);
   bool connect();
 
   std::string address_;  ///< a path, or '@' and a name of the abstract namespace

@@ -83,7 +83,7 @@ Supervisor::Supervisor(const Options& options, Binary binary, process::Descripto
       acceptor_(kept_, most_kept),
       programs_({std::move(binary), options.command}),
       housekeeping_at_(Clock::now() + kHousekeeping) {
-  std::vector<Kept> passed;
+  std::vector<KeptDescriptor> passed;
   manager_ = ServiceManager::from_environment(passed);
   if (!passed.empty())
     spdlog::info("supervisor: {} descriptors come from the store", passed.size());

@@ -306,7 +306,7 @@ void SocketServer::send(Client& client) {
   client.session.publish(server_);
   client.blocked = false;
   while (!client.broken && outbox.has_sendable()) {
-    if (client.deaf) {
+    if (client.output_closed) {
       client.session.discard_output();
       break;
     }
@@ -318,7 +318,7 @@ void SocketServer::send(Client& client) {
       break;
     } else if (count.error() != EINTR) {
       outbox.failed();
-      client.deaf = true;
+      client.output_closed = true;
     }
   }
   client.session.output_sent();

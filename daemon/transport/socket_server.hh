@@ -82,7 +82,7 @@ class SocketServer {
     bool ended = false;   ///< the peer sends no more
     bool broken = false;  ///< it sent nonsense, or cannot be read from any more
     /// The client takes no more replies. Its remaining requests are still carried out (A12).
-    bool deaf = false;
+    bool output_closed = false;
     bool queued = false;  ///< in backlog_
     /// The client had requests left over after the last read. Its socket is then read only from the
     /// backlog, so that a client with one request at a time does not wait for those that flood.

@@ -47,7 +47,7 @@ class Importer {
   Tree& tree() noexcept { return tree_; }
 
  private:
-  struct Session {
+  struct Client {
     ConnectionId id = 0;
     DomId domid = 0;
   };
@@ -130,21 +130,21 @@ class Importer {
   }
 
   RecordTaken take(const wire::Connection& connection) {
-    if (sessions_.size() >= kMaxImportedConnections)
+    if (clients_.size() >= kMaxImportedConnections)
       return tl::make_unexpected("there are too many connections");
     LiveConnection live;
-    live.id = options_.first_connection + sessions_.size();
+    live.id = options_.first_connection + clients_.size();
     live.input = connection.input;
     live.output = connection.output;
     live.partial = connection.partial;
-    Session session{.id = live.id, .domid = options_.store_domid};
+    Client client{.id = live.id, .domid = options_.store_domid};
     if (const auto* ring = std::get_if<wire::RingSpec>(&connection.spec)) {
       if (auto done = introduce(*ring, connection.unique_id, live); !done) return done;
-      session.domid = ring->domid;
+      client.domid = ring->domid;
     } else {
       live.fd = std::get<wire::SocketSpec>(connection.spec).fd;
     }
-    if (!sessions_.emplace(connection.id, session).second) {
+    if (!clients_.emplace(connection.id, client).second) {
       return tl::unexpected("the connection " + std::to_string(connection.id) + " is there twice");
     }
     out_.connections.push_back(std::move(live));
@@ -182,8 +182,8 @@ class Importer {
   }
 
   RecordTaken take(const wire::Watch& watch) {
-    const auto session = sessions_.find(watch.connection);
-    if (session == sessions_.end()) {
+    const auto client = clients_.find(watch.connection);
+    if (client == clients_.end()) {
       return tl::unexpected("a watch of connection " + std::to_string(watch.connection) +
                             ", which is unknown");
     }
@@ -191,18 +191,18 @@ class Importer {
       return tl::make_unexpected("there are too many watches");
     const bool relative = watch.path.front() != '/' && watch.path.front() != '@';
     const auto path = protocol::canonicalize_path(watch.path,
-                                                  {.base_domid = session->second.domid,
+                                                  {.base_domid = client->second.domid,
                                                    .allow_special = true,
                                                    .guest_limit = wire::kMaxStreamPath},
                                                   scratch_);
     if (!path)
       return tl::unexpected("a watch on " + protocol::escaped(watch.path) + ", which is no path");
     if (watch.layout == wire::WatchLayout::kCut) {
-      note("connection " + std::to_string(session->second.id) + ": the depth of the watch on " +
+      note("connection " + std::to_string(client->second.id) + ": the depth of the watch on " +
            protocol::escaped(*path) + " is missing in the stream; it fires at any depth");
     }
-    SystemState::ConnectionState& owner = out_.system.connections[session->second.id];
-    const bool is_new = owner.watches.add({.connection = session->second.id,
+    SystemState::ConnectionState& owner = out_.system.connections[client->second.id];
+    const bool is_new = owner.watches.add({.connection = client->second.id,
                                            .path = std::string(*path),
                                            .token = std::string(watch.token),
                                            .depth = watch.depth,
@@ -212,7 +212,7 @@ class Importer {
       ++owner.next_watch;
       ++out_.watches;
     } else {
-      note("connection " + std::to_string(session->second.id) + ": the watch on " +
+      note("connection " + std::to_string(client->second.id) + ": the watch on " +
            protocol::escaped(*path) + " is there twice; one was taken");
     }
     return {};
@@ -220,7 +220,7 @@ class Importer {
 
   RecordTaken take(const wire::Node& node) {
     if (node.connection != 0) {
-      if (!sessions_.contains(node.connection)) {
+      if (!clients_.contains(node.connection)) {
         return tl::unexpected("a node of connection " + std::to_string(node.connection) +
                               ", which is unknown");
       }
@@ -324,7 +324,7 @@ class Importer {
   bool has_global_ = false;
   bool has_root_ = false;
   std::uint64_t transactions_ = 0;
-  std::map<std::uint32_t, Session> sessions_;  ///< by their id in the stream
+  std::map<std::uint32_t, Client> clients_;  ///< by their id in the stream
   std::set<DomId> described_;
   std::set<DomId> known_;
   std::vector<protocol::PermEntry> entries_;

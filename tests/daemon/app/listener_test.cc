@@ -211,7 +211,7 @@ TEST(Listener, TakesTheSocketThatThePathLeadsTo) {
   config::Config config;
   config.socket_path = dir.path() + "/socket";
   const auto left = [&](const std::string& name) {
-    return supervisor::Kept{name, process::Descriptor(::dup(0))};
+    return supervisor::KeptDescriptor{name, process::Descriptor(::dup(0))};
   };
   auto socket = process::ListenSocket::open(config.socket_path);
   ASSERT_TRUE(socket);

@@ -89,7 +89,7 @@ int main(int argc, char** argv) {
     std::fputs(config.error().text.c_str(), config.error().exit_code == 0 ? stdout : stderr);
     return config.error().exit_code;
   }
-  std::vector<supervisor::Kept> unused;
+  std::vector<supervisor::KeptDescriptor> unused;
   auto manager = supervisor::ServiceManager::from_environment(unused);
   auto form = config->daemonize
                   ? process::Startup::in_background()
