@@ -83,6 +83,7 @@ bool path_glob_reaches(std::string_view glob, std::string_view path) noexcept {
 bool path_glob_matches(std::string_view glob, std::string_view path) noexcept {
   assert(glob.starts_with('/'));  // all of is_path_glob() costs too much for every path
   if (!path.starts_with('/')) return false;
+  if (glob.back() != '*' && glob.back() != path.back()) return false;  // most paths end here
   // "/" has no names: both begin behind their end.
   const auto first = [](std::string_view of) { return of == "/" ? of.size() + 1 : std::size_t{1}; };
   std::size_t in_glob = first(glob);

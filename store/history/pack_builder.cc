@@ -11,16 +11,12 @@
 
 #include "store/history/big_endian.hh"
 #include "store/journal/checkpoint_format.hh"
+#include "store/journal/crc32c.hh"
 
 namespace vxs::store {
 namespace {
 
 constexpr std::size_t kStoredBlock = 65535;
-
-std::uint32_t crc_of(std::string_view bytes) noexcept {
-  return static_cast<std::uint32_t>(
-      crc32_z(0, reinterpret_cast<const Bytef*>(bytes.data()), bytes.size()));
-}
 
 // Copy instructions for base[offset, offset + size).
 void append_copy(std::string& out, std::uint64_t offset, std::uint64_t size) {
@@ -254,9 +250,11 @@ std::string make_pack_index(const std::vector<PackEntry>& entries, const ObjectI
 
 const PackEntry* PackTable::find(const ObjectId& id) const noexcept {
   if (slots_.empty()) return nullptr;
-  const std::size_t mask = slots_.size() - 1;
-  for (std::size_t at = ObjectIdHash{}(id)&mask; slots_[at] != 0; at = (at + 1) & mask) {
-    const PackEntry& entry = entries_[slots_[at] - 1];
+  const auto mask = static_cast<std::uint32_t>(slots_.size() - 1);
+  const auto hash = static_cast<std::uint32_t>(ObjectIdHash{}(id));
+  for (std::uint32_t at = hash & mask; slots_[at] != 0; at = (at + 1) & mask) {
+    if (((slots_[at] ^ hash) & ~mask) != 0) continue;
+    const PackEntry& entry = entries_[(slots_[at] & mask) - 1];
     if (entry.id == id) return &entry;
   }
   return nullptr;
@@ -267,10 +265,15 @@ void PackTable::insert(const PackEntry& entry) {
   if (2 * (entries_.size() + 1) > slots_.size())
     rehash(std::max<std::size_t>(1024, slots_.size() * 2));
   entries_.push_back(entry);
-  const std::size_t mask = slots_.size() - 1;
-  std::size_t at = ObjectIdHash{}(entry.id) & mask;
+  place(static_cast<std::uint32_t>(entries_.size() - 1));
+}
+
+void PackTable::place(std::uint32_t index) noexcept {
+  const auto mask = static_cast<std::uint32_t>(slots_.size() - 1);
+  const auto hash = static_cast<std::uint32_t>(ObjectIdHash{}(entries_[index].id));
+  std::uint32_t at = hash & mask;
   while (slots_[at] != 0) at = (at + 1) & mask;
-  slots_[at] = static_cast<std::uint32_t>(entries_.size());
+  slots_[at] = (hash & ~mask) | (index + 1);
 }
 
 void PackTable::reserve(std::size_t count) {
@@ -281,12 +284,7 @@ void PackTable::reserve(std::size_t count) {
 
 void PackTable::rehash(std::size_t slots) {
   slots_.assign(slots, 0U);
-  const std::size_t mask = slots - 1;
-  for (std::uint32_t i = 0; i < entries_.size(); ++i) {
-    std::size_t at = ObjectIdHash{}(entries_[i].id) & mask;
-    while (slots_[at] != 0) at = (at + 1) & mask;
-    slots_[at] = i + 1;
-  }
+  for (std::uint32_t i = 0; i < entries_.size(); ++i) place(i);
 }
 
 void PackTable::clear() noexcept {
@@ -334,7 +332,7 @@ PackPlace PackBuilder::add(const ObjectId& id, ObjectType type, std::string_view
       append_stored(pack, data);
     }
   }
-  entry.crc = crc_of(std::string_view(pack).substr(begin));
+  entry.crc = crc32_ieee(std::string_view(pack).substr(begin));
   table_.insert(entry);
   stream_.spill_if_large();
   return {serial_, entry.offset, entry.depth};

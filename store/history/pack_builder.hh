@@ -61,8 +61,12 @@ class PackTable {
 
  private:
   void rehash(std::size_t slots);
+  void place(std::uint32_t index) noexcept;
   std::vector<PackEntry> entries_;
-  std::vector<std::uint32_t> slots_;  // index + 1 into entries_; size a power of two
+  // Their number is a power of two, and at most half are in use. The low bits of a slot are an
+  // index + 1 into entries_. The others are of the id's hash, so that a search skips other ids
+  // without a cache miss.
+  std::vector<std::uint32_t> slots_;
 };
 
 /// What a new object shares with an older version of itself that lies in the same pack.

@@ -1,7 +1,5 @@
 #include "store/history/pack_file.hh"
 
-#include <zlib.h>
-
 #include <algorithm>
 
 #include "store/history/big_endian.hh"
@@ -62,11 +60,6 @@ std::optional<EntryHeader> parse_entry_header(std::string_view entry) noexcept {
     header.distance = (header.distance + 1) << 7U | (static_cast<unsigned>(byte) & 0x7FU);
   }
   return header;
-}
-
-std::uint32_t entry_crc(std::string_view entry) noexcept {
-  return static_cast<std::uint32_t>(
-      crc32_z(0, reinterpret_cast<const Bytef*>(entry.data()), entry.size()));
 }
 
 }  // namespace vxs::store

@@ -26,7 +26,4 @@ struct EntryHeader {
 /// Nothing for a cut header or a type we never write.
 [[nodiscard]] std::optional<EntryHeader> parse_entry_header(std::string_view entry) noexcept;
 
-/// CRC32 as an index has it.
-[[nodiscard]] std::uint32_t entry_crc(std::string_view entry) noexcept;
-
 }  // namespace vxs::store

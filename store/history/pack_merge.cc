@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "store/history/pack_file.hh"
+#include "store/journal/crc32c.hh"
 
 namespace vxs::store {
 namespace {
@@ -65,7 +66,7 @@ HistoryResult<bool> PackMerge::copy(std::uint64_t& left) {
 
 HistoryResult<void> PackMerge::copy_entry(const PackEntry& entry, std::string_view bytes) {
   const auto header = parse_entry_header(bytes);
-  if (!header || entry_crc(bytes) != entry.crc) {
+  if (!header || crc32_ieee(bytes) != entry.crc) {
     return damaged(source_.name + ": object " + entry.id.hex() +
                    " is damaged or not the history's");
   }
@@ -112,7 +113,7 @@ HistoryResult<PackEntry> PackMerge::copy_delta(const PackEntry& entry, std::stri
   append_entry_header(out, kOfsDelta, size);
   append_delta_distance(out, copied.offset - base.offset);
   out += bytes.substr(header_length);
-  copied.crc = entry_crc(std::string_view(out).substr(begin));
+  copied.crc = crc32_ieee(std::string_view(out).substr(begin));
   return copied;
 }
 
@@ -125,7 +126,7 @@ HistoryResult<PackEntry> PackMerge::write_whole(const PackEntry& entry) {
   const std::size_t begin = out.size();
   append_entry_header(out, static_cast<unsigned>(*type), data.size());
   append_stored(out, data);
-  copied.crc = entry_crc(std::string_view(out).substr(begin));
+  copied.crc = crc32_ieee(std::string_view(out).substr(begin));
   return copied;
 }
 

@@ -80,11 +80,9 @@ HistoryResult<PackStream::Finished> PackStream::finish(std::uint32_t objects,
   append_be32(count, objects);
   Finished done;
   if (file_ == nullptr && !failure_) {
-    done.bytes = tail_;
-    done.bytes.replace(kCountAt, count.size(), count);
+    done.bytes = tail_.replace(kCountAt, count.size(), count);
     done.checksum = hasher.digest(done.bytes);
-    done.bytes += done.checksum.raw();
-    done.size = done.bytes.size();
+    done.size = done.bytes.size() + done.checksum.raw().size();
     return done;
   }
   failure_.reset();

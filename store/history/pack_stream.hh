@@ -48,12 +48,13 @@ class PackStream {
   [[nodiscard]] bool in_memory(std::uint64_t offset) const noexcept { return offset >= tail_at_; }
 
   struct Finished {
-    std::string bytes;    ///< the pack, unless it lies in a file
+    /// The pack up to its checksum, unless it lies in a file. Valid until the stream changes.
+    std::string_view bytes;
     std::string spooled;  ///< that file, complete; "" otherwise
     std::uint64_t size = 0;
     ObjectId checksum;
   };
-  /// The pack with header and trailer. The stream goes on as it is. Error: kIo.
+  /// The pack as it is now. The stream goes on as it is. Error: kIo.
   [[nodiscard]] HistoryResult<Finished> finish(std::uint32_t objects, ObjectHasher& hasher);
   /// Begins again with a pack of no objects; the file goes unless somebody renamed it.
   void reset();

@@ -230,7 +230,9 @@ HistoryResult<void> RepositoryFiles::write_pack(const FinishedPack& pack, const 
     if (pack.pack.spooled.empty()) {  // else it is there, and synced
       auto file = env_.create_file(path);
       if (!file) return tl::unexpected(file.error());
-      if (auto done = (*file)->write_at(0, pack.pack.bytes); !done) return done;
+      const std::string_view bytes = pack.pack.bytes;
+      if (auto done = (*file)->write_at(0, bytes); !done) return done;
+      if (auto done = (*file)->write_at(bytes.size(), pack.pack.checksum.raw()); !done) return done;
       if (auto done = sync_ ? (*file)->sync() : IoResult<void>{}; !done) return done;
     }
     return {};

@@ -13,12 +13,11 @@ namespace {
 using Tables = std::array<std::array<std::uint32_t, 256>, 8>;
 
 // Eight tables, so that the portable way takes eight bytes a step.
-constexpr Tables make_tables() {
-  constexpr std::uint32_t kReversedPolynomial = 0x82F63B78;
+constexpr Tables make_tables(std::uint32_t reversed_polynomial) {
   Tables tables{};
   for (std::uint32_t i = 0; i < 256; ++i) {
     std::uint32_t crc = i;
-    for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1) ^ ((crc & 1) != 0 ? kReversedPolynomial : 0);
+    for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1) ^ ((crc & 1) != 0 ? reversed_polynomial : 0);
     tables[0][i] = crc;
   }
   for (std::uint32_t i = 0; i < 256; ++i) {
@@ -30,7 +29,29 @@ constexpr Tables make_tables() {
   return tables;
 }
 
-constexpr Tables kTables = make_tables();
+constexpr Tables kCastagnoli = make_tables(0x82F63B78);
+constexpr Tables kIeee = make_tables(0xEDB88320);
+
+std::uint32_t by_tables(const Tables& tables, std::uint32_t crc, const void* data,
+                        std::size_t size) noexcept {
+  const auto* p = static_cast<const unsigned char*>(data);
+  std::uint32_t state = crc ^ 0xFFFFFFFFU;
+  while (size >= 8) {
+    const std::uint32_t low = state ^ (std::uint32_t{p[0]} | std::uint32_t{p[1]} << 8 |
+                                       std::uint32_t{p[2]} << 16 | std::uint32_t{p[3]} << 24);
+    state = tables[7][low & 0xff] ^ tables[6][(low >> 8) & 0xff] ^ tables[5][(low >> 16) & 0xff] ^
+            tables[4][low >> 24] ^ tables[3][p[4]] ^ tables[2][p[5]] ^ tables[1][p[6]] ^
+            tables[0][p[7]];
+    p += 8;
+    size -= 8;
+  }
+  while (size > 0) {
+    state = (state >> 8) ^ tables[0][(state ^ *p) & 0xff];
+    ++p;
+    --size;
+  }
+  return state ^ 0xFFFFFFFFU;
+}
 
 #if defined(__x86_64__)
 __attribute__((target("sse4.2"))) std::uint32_t crc32c_sse42(std::uint32_t crc, const void* data,
@@ -62,23 +83,11 @@ bool cpu_has_crc32() noexcept {
 }  // namespace
 
 std::uint32_t crc32c_portable(std::uint32_t crc, const void* data, std::size_t size) noexcept {
-  const auto* p = static_cast<const unsigned char*>(data);
-  std::uint32_t state = crc ^ 0xFFFFFFFFU;
-  while (size >= 8) {
-    const std::uint32_t low = state ^ (std::uint32_t{p[0]} | std::uint32_t{p[1]} << 8 |
-                                       std::uint32_t{p[2]} << 16 | std::uint32_t{p[3]} << 24);
-    state = kTables[7][low & 0xff] ^ kTables[6][(low >> 8) & 0xff] ^
-            kTables[5][(low >> 16) & 0xff] ^ kTables[4][low >> 24] ^ kTables[3][p[4]] ^
-            kTables[2][p[5]] ^ kTables[1][p[6]] ^ kTables[0][p[7]];
-    p += 8;
-    size -= 8;
-  }
-  while (size > 0) {
-    state = (state >> 8) ^ kTables[0][(state ^ *p) & 0xff];
-    ++p;
-    --size;
-  }
-  return state ^ 0xFFFFFFFFU;
+  return by_tables(kCastagnoli, crc, data, size);
+}
+
+std::uint32_t crc32_ieee(std::string_view data) noexcept {
+  return by_tables(kIeee, 0, data.data(), data.size());
 }
 
 std::uint32_t crc32c(std::uint32_t crc, const void* data, std::size_t size) noexcept {

@@ -1,4 +1,4 @@
-// CRC32C (Castagnoli, RFC 3720), the checksum of journal and checkpoint.
+// CRC32C (Castagnoli, RFC 3720), the checksum of journal and checkpoint, and Git's CRC32.
 #pragma once
 
 #include <cstddef>
@@ -18,5 +18,9 @@ namespace vxs::store {
 /// The same by table, on any CPU; for tests that compare the two.
 [[nodiscard]] std::uint32_t crc32c_portable(std::uint32_t crc, const void* data,
                                             std::size_t size) noexcept;
+
+/// The CRC32 of zlib, which a Git pack's index has for each entry. Most entries are short, and zlib
+/// takes most bytes of those one by one.
+[[nodiscard]] std::uint32_t crc32_ieee(std::string_view data) noexcept;
 
 }  // namespace vxs::store

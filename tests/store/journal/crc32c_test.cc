@@ -15,6 +15,12 @@ TEST(Crc32c, GivesTheCheckValuesOfRfc3720) {
   EXPECT_EQ(crc32c(0, ""), 0U);
 }
 
+TEST(Crc32c, TheIeeePolynomialGivesTheValuesOfZlib) {
+  EXPECT_EQ(crc32_ieee("123456789"), 0xCBF43926U);
+  EXPECT_EQ(crc32_ieee("The quick brown fox jumps over the lazy dog"), 0x414FA339U);
+  EXPECT_EQ(crc32_ieee(""), 0U);
+}
+
 TEST(Crc32c, TheInstructionAndTheTableAgreeAndContinue) {
   std::mt19937_64 random(7);
   for (int round = 0; round < 300; ++round) {
