@@ -39,8 +39,8 @@ add_subdirectory(transactions)
 add_subdirectory(daemon)
 add_subdirectory(replication)
 add_subdirectory(tools)
-vxs_runs_seldom(vxenstored vxs_app vxs_config vxs_diagnosis vxs_history_thread vxs_migration vxs_process
-  vxs_supervisor vxs_supervisor_channel vxs_supervisor_client vxs_swap vxs_tool vxs_update vxs_web)
+vxs_runs_seldom(vxenstored-supervise vxs vxs_config vxs_diagnosis vxs_history_thread vxs_logging vxs_migration
+  vxs_process vxs_supervisor vxs_supervisor_channel vxs_supervisor_client vxs_tool vxs_update)
 if(VXS_SANITIZE STREQUAL "" AND NOT VXS_FUZZ)  # their runtimes are shared libraries
   include(VxsStatic)
 endif()

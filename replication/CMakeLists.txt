@@ -34,5 +34,4 @@ vxs_executable(vxenstored-replicate
   LINK vxs_replication vxs_etcd vxs_config vxs_process vxs_logging CLI11::CLI11
     nlohmann_json::nlohmann_json PkgConfig::xenstore spdlog::spdlog fmt::fmt Threads::Threads)
 target_compile_definitions(vxenstored-replicate PRIVATE VXS_VERSION="${PROJECT_VERSION}")
-vxs_runs_once(app/config_file.cc app/options.cc)
 vxs_runs_seldom(vxenstored-replicate)

@@ -25,7 +25,8 @@ struct ChildName {
 
   /// The component that starts at `text[from]` and ends before the next '/' or at the end of
   /// `text`. Every byte of it is looked at once, eight at a time.
-  [[nodiscard]] static ChildName scan(std::string_view text, std::size_t from) noexcept;
+  [[nodiscard, gnu::always_inline]] static ChildName scan(std::string_view text,
+                                                          std::size_t from) noexcept;
   /// A whole name. If `name` has a '/', no child can have it; size then differs from name.size().
   [[nodiscard]] static ChildName whole(std::string_view name) noexcept { return scan(name, 0); }
 };

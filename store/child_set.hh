@@ -57,7 +57,8 @@ struct LargeSet : ChildSet {
 }
 
 /// Where the child called `name` is in a small set, its count if there is none.
-[[nodiscard]] inline std::size_t small_place(SmallSet& set, const ChildName& name) noexcept {
+[[nodiscard, gnu::always_inline]] inline std::size_t small_place(SmallSet& set,
+                                                                 const ChildName& name) noexcept {
   const std::uint32_t* hashes = set.hashes();
   const std::size_t count = set.count;
   for (std::size_t i = 0; i < count; ++i) {

@@ -57,7 +57,8 @@ class TreeImpl {
   [[nodiscard]] static ChildSet* children(const Node& node) noexcept { return node.children_; }
 
   /// True if the node's name is `name`. The block is long enough to read whole words of it.
-  [[nodiscard]] static bool is(const Node& node, const ChildName& name) noexcept {
+  [[nodiscard, gnu::always_inline]] static bool is(const Node& node,
+                                                   const ChildName& name) noexcept {
     if (node.name_size_ != name.size) return false;
     const std::uint64_t word = detail::load_word(node.text());
     if (name.size >= 8) {

@@ -54,9 +54,9 @@ vxs_library(vxs_tool
     vxs/watches.cc
     vxs/web.cc
     vxs/report.cc
-  LINK vxs_web vxs_diagnosis vxs_history_reader vxs_journal vxs_migration vxs_config vxs_process CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
+    web/access.cc web/answer.cc web/listen.cc web/question.cc web/server.cc
+  LINK vxs_page vxs_diagnosis vxs_history_reader vxs_journal vxs_migration vxs_config vxs_process CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
     vxs_http PkgConfig::xenstore Threads::Threads)
-vxs_runs_once(vxs/options.cc)
 target_compile_definitions(vxs_tool PRIVATE VXS_VERSION="${PROJECT_VERSION}")
 
 vxs_executable(vxs SOURCES vxs/main.cc LINK vxs_tool)

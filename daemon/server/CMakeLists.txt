@@ -1,14 +1,11 @@
-# Which watches does a changed path concern? Knows nothing of connections.
-vxs_library(vxs_watch
-  SOURCES watch_trie.cc)
-vxs_library(vxs_core
+vxs_library(vxs_server
   SOURCES clock.cc account.cc accounts.cc read_set.cc fairness.cc outbox.cc transaction_log.cc replayed_events.cc connection.cc domains.cc
-    watches.cc admission.cc delivery.cc delivery_events.cc
+    watches.cc watch_trie.cc admission.cc delivery.cc delivery_events.cc
     server.cc server_records.cc server_transactions.cc server_upkeep.cc server_resume.cc
     lifecycle.cc lifecycle_death.cc lifecycle_restore.cc
     node_index.cc record_log.cc
     handler_table.cc handlers_store.cc handlers_watch.cc handlers_transaction.cc
     handlers_domain.cc live_update.cc control.cc control_check.cc control_quota.cc
     control_vxs_quota.cc control_watches.cc log_observer.cc
-  LINK vxs_transactions vxs_store vxs_protocol vxs_watch vxs_session_area vxs_config vxs_logging vxs_journal fmt::fmt
+  LINK vxs_transactions vxs_store vxs_protocol vxs_session_area vxs_config vxs_logging vxs_journal fmt::fmt
     spdlog::spdlog)

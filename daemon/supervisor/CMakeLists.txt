@@ -6,7 +6,6 @@ vxs_library(vxs_supervisor
   SOURCES acceptor.cc child.cc kept_descriptors.cc options.cc programs.cc service_manager.cc supervisor.cc
     supervisor_stop.cc
   LINK vxs_supervisor_channel vxs_process vxs_logging CLI11::CLI11 spdlog::spdlog fmt::fmt)
-vxs_runs_once(options.cc)
 # The daemon's side of the protocol.
 vxs_library(vxs_supervisor_client
   SOURCES client.cc successor.cc

@@ -13,7 +13,7 @@ namespace vxs::daemon {
 namespace {
 
 /// Turns of a ring that is alone with its backlog; the more are busy, the fewer each gets.
-constexpr std::size_t kMaxBudget = 16;
+constexpr std::size_t kMostTurns = 16;
 /// Rings that have their turn in one pass.
 constexpr std::size_t kRingsPerPass = 8;
 /// And no further one begins after so long: a guest's request may take twice as long.
@@ -274,7 +274,7 @@ bool RingServer::unfinished() const {
 
 void RingServer::serve_backlog() {
   if (backlog_.empty()) return;
-  const std::size_t share = std::max<std::size_t>(1, kMaxBudget / (backlog_.size() + 1));
+  const std::size_t share = std::max<std::size_t>(1, kMostTurns / (backlog_.size() + 1));
   std::int64_t now = server_->clock().monotonic_us();
   const std::int64_t until = now + kPassUs;
   const std::size_t most = std::min(backlog_.size(), kRingsPerPass);

@@ -9,7 +9,7 @@
 namespace vxs::store {
 namespace {
 
-bool is_below(std::string_view path, std::string_view above) noexcept {
+bool is_inside(std::string_view path, std::string_view above) noexcept {
   return path.size() > above.size() && path[above.size()] == '/' && path.starts_with(above);
 }
 
@@ -21,7 +21,7 @@ Summary::Nodes::iterator Summary::nearest(std::string_view path) {
     auto at = nodes_.upper_bound(path);
     if (at == nodes_.begin()) break;
     const std::string_view key = (--at)->first;
-    if (key == path || is_below(path, key)) return at;
+    if (key == path || is_inside(path, key)) return at;
     const auto same = static_cast<std::size_t>(std::ranges::mismatch(key, path).in1 - key.begin());
     const std::size_t slash = path.rfind('/', same);
     if (slash == std::string_view::npos) break;

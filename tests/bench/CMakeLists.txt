@@ -32,7 +32,7 @@ vxs_executable(instructions
   SOURCES instructions.cc
   LINK vxs_bench fmt::fmt CLI11::CLI11)
 
-vxs_runs_once(instructions.cc options.cc recovery.cc report.cc restart.cc update.cc)
+vxs_runs_seldom(instructions loadgen recovery restart update)
 
 vxs_test(bench_test SOURCES bench_test.cc LINK vxs_bench)
 
@@ -40,7 +40,7 @@ file(GLOB VXS_MICRO_BENCHMARKS CONFIGURE_DEPENDS micro_*.cc)
 foreach(source ${VXS_MICRO_BENCHMARKS})
   get_filename_component(name ${source} NAME_WE)
   vxs_executable(${name} SOURCES ${source} LINK benchmark::benchmark benchmark::benchmark_main)
-  foreach(library vxs_protocol vxs_store vxs_journal vxs_history vxs_transactions vxs_watch vxs_session_area vxs_core vxs_loop)
+  foreach(library vxs_protocol vxs_store vxs_journal vxs_history vxs_transactions vxs_session_area vxs_server vxs_transport)
     if(TARGET ${library})
       target_link_libraries(${name} PRIVATE ${library})
     endif()

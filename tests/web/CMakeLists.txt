@@ -1,7 +1,7 @@
 # The page of `vxs web`: the rules of its server here, all the rest in a real browser.
 vxs_test(web_rules_test
   SOURCES rules_test.cc
-  LINK vxs_web vxs_test_support)
+  LINK vxs_tool vxs_test_support)
 
 if(TARGET vxenstored AND VXS_SANITIZE STREQUAL "")
   vxs_executable(web_make_history SOURCES make_history.cc LINK vxs_history_test_support)

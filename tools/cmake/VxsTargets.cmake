@@ -7,52 +7,40 @@ target_compile_options(vxs_flags INTERFACE
   -fno-omit-frame-pointer -fstack-protector-strong
   # The compiler inlines less in large units, and a unit is many files.
   $<$<CXX_COMPILER_ID:GNU>:--param=large-unit-insns=200000>
+  # It takes a fifth less time if it leaves the larger functions of templates where they are.
+  $<$<CXX_COMPILER_ID:GNU>:--param=max-inline-insns-single=20>
   # It collects its garbage from 1 GB on, instead of 128 MB.
   $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1000000>)
 target_link_libraries(vxs_flags INTERFACE fmt::fmt spdlog::spdlog)
 
-# vxs_unite(TARGET): up to 32 of its files are compiled as one, because most of a file's time goes into
-# headers. So a local name is there once in a target. A file with options of its own stays alone.
+# vxs_unite(TARGET): its files are compiled as one, because most of a file's time goes into
+# headers. So a local name is there once in a target.
 # CMake's UNITY_BUILD names the files by absolute paths, with which ccache finds nothing of another checkout.
 option(VXS_UNITY "Compile several files as one. OFF: less to wait for after a change of one file" ON)
 function(vxs_unite name)
-  if(VXS_UNITY)  # at the end of the folder, when the files have their options
-    cmake_language(EVAL CODE "cmake_language(DEFER CALL vxs_write_units ${name})")
-  endif()
-endfunction()
-function(vxs_write_units name)
   get_target_property(sources ${name} SOURCES)
-  foreach(source ${sources})
-    get_source_file_property(options ${source} COMPILE_OPTIONS)
-    get_source_file_property(skipped ${source} SKIP_UNITY_BUILD_INCLUSION)
-    if(source MATCHES "[.]cc$" AND NOT options AND NOT skipped)
-      list(APPEND united ${source})
-    endif()
-  endforeach()
+  set(united ${sources})
+  list(FILTER united INCLUDE REGEX "[.]cc$")
   list(LENGTH united count)
-  if(count LESS 2)
+  if(count LESS 2 OR NOT VXS_UNITY)
     return()
   endif()
   list(REMOVE_ITEM sources ${united})
-  math(EXPR last "${count} - 1")
-  foreach(first RANGE 0 ${last} 32)
-    list(SUBLIST united ${first} 32 files)
-    set(unit ${CMAKE_CURRENT_BINARY_DIR}/${name}_${first}.cc)
-    set(text "")
-    foreach(file ${files})
-      cmake_path(ABSOLUTE_PATH file NORMALIZE)
-      set_property(SOURCE ${unit} APPEND PROPERTY OBJECT_DEPENDS ${file})  # it may have to be generated
-      get_source_file_property(generated ${file} GENERATED)
-      if(generated)
-        file(RELATIVE_PATH file ${CMAKE_BINARY_DIR} ${file})
-      else()
-        file(RELATIVE_PATH file ${CMAKE_SOURCE_DIR} ${file})
-      endif()
-      string(APPEND text "#include \"${file}\"\n")
-    endforeach()
-    file(CONFIGURE OUTPUT ${unit} CONTENT "${text}")
-    list(APPEND sources ${unit})
+  set(unit ${CMAKE_CURRENT_BINARY_DIR}/${name}_unit.cc)
+  set(text "")
+  foreach(file ${united})
+    cmake_path(ABSOLUTE_PATH file NORMALIZE)
+    set_property(SOURCE ${unit} APPEND PROPERTY OBJECT_DEPENDS ${file})  # it may have to be generated
+    get_source_file_property(generated ${file} GENERATED)
+    if(generated)
+      file(RELATIVE_PATH file ${CMAKE_BINARY_DIR} ${file})
+    else()
+      file(RELATIVE_PATH file ${CMAKE_SOURCE_DIR} ${file})
+    endif()
+    string(APPEND text "#include \"${file}\"\n")
   endforeach()
+  file(CONFIGURE OUTPUT ${unit} CONTENT "${text}")
+  list(APPEND sources ${unit})
   set_target_properties(${name} PROPERTIES SOURCES "${sources}")
 endfunction()
 
@@ -92,7 +80,13 @@ if(VXS_SANITIZE STREQUAL "address")
   list(APPEND VXS_PRODUCT_CODE_OPTIONS -fsanitize=undefined -fno-sanitize=vptr -fno-sanitize-recover=undefined)
 endif()
 
-# The heaviest headers are parsed once for each of the two kinds of code, PRODUCT and TEST.
+# Product code in which no request spends its time is optimised as little as makes sense. That saves g++ a
+# third of its time, and clang with sanitizers more. Packages have flags of their own, the same for all code.
+set(VXS_SELDOM_CODE_OPTIONS ${VXS_PRODUCT_CODE_OPTIONS}
+  $<IF:$<BOOL:${VXS_SANITIZE}>,-O0,$<$<CONFIG:RelWithDebInfo>:-Og>>)
+
+# The heaviest headers are parsed once for each kind of code: PRODUCT, SELDOM and TEST. g++ optimises a unit
+# as its precompiled header was, whatever the unit's own options say.
 set(CMAKE_PCH_WARN_INVALID OFF)  # a build with flags of its own parses for itself
 # libstdc++ silences false warnings about its strings by pragmas, which g++ forgets in a precompiled header.
 target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow>)
@@ -112,6 +106,7 @@ function(vxs_precompile kind)
   endif()
 endfunction()
 vxs_precompile(PRODUCT)
+vxs_precompile(SELDOM)
 if(VXS_TESTS)
   vxs_precompile(TEST <random> <regex> <gmock/gmock.h> <gtest/gtest.h>)
   target_link_libraries(vxs_pch_TEST PRIVATE GTest::gtest GTest::gmock)
@@ -132,17 +127,11 @@ function(vxs_compile_by_folder name)
   endif()
 endfunction()
 
-# vxs_runs_once(SOURCES…): files that read options or a configuration. CLI11 and toml++ take the compiler
-# four times as long with optimisation, for a millisecond at a start.
-function(vxs_runs_once)
-  set_source_files_properties(${ARGN} PROPERTIES SKIP_PRECOMPILE_HEADERS ON
-    COMPILE_OPTIONS $<IF:$<CXX_COMPILER_ID:GNU>,-Og,-O0>)
-endfunction()
-
-# vxs_runs_seldom(TARGETS…): code in which no request spends its time. -O1 saves the compiler a quarter.
+# vxs_runs_seldom(TARGETS…): compiles them as SELDOM.
 function(vxs_runs_seldom)
   foreach(name ${ARGN})
-    target_compile_options(${name} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O1>)
+    target_compile_options(${name} PRIVATE ${VXS_SELDOM_CODE_OPTIONS})
+    target_precompile_headers(${name} REUSE_FROM vxs_pch_SELDOM)
   endforeach()
 endfunction()
 

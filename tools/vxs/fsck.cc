@@ -14,9 +14,9 @@ namespace {
 
 constexpr std::uint64_t kMaxPrinted = 100;
 
-class Report {
+class Findings {
  public:
-  explicit Report(Context& context) : context_(context) {}
+  explicit Findings(Context& context) : context_(context) {}
 
   void add(std::string_view part, const reader::Finding& finding) {
     if (++findings_ > kMaxPrinted) return;
@@ -68,20 +68,20 @@ std::string chosen_journal(const CommonOptions& common, const Location& location
 }
 
 /// Reads the journal as a start would. Returns whether there is one at all.
-bool check_journal(const std::string& directory, const Location& location, Report& report) {
+bool check_journal(const std::string& directory, const Location& location, Findings& findings) {
   StateTree state(location.control_domid);
   const auto loaded = load_state(directory, state);
   if (!loaded) {
-    report.add("journal", {loaded.error().message, ""});
+    findings.add("journal", {loaded.error().message, ""});
     return true;
   }
   if (loaded->fresh) {
-    report.note(
+    findings.note(
         fmt::format("journal: there is none in {} (--journal-dir names another)", directory));
     return false;
   }
-  for (const std::string& note : loaded->notes) report.note("journal: " + note);
-  report.note(fmt::format(
+  for (const std::string& note : loaded->notes) findings.note("journal: " + note);
+  findings.note(fmt::format(
       "journal: a start finds {} nodes and {} domains at Seq {} (checkpoint {}, {} records after "
       "it), in {}",
       state.tree().node_count(), loaded->system.domains.size(), loaded->last_seq,
@@ -94,7 +94,7 @@ bool check_journal(const std::string& directory, const Location& location, Repor
 int run(Context& context, const FsckOptions& options) {
   const auto location = locate(context.common);
   if (!location) return report(context, location.error());
-  Report findings(context);
+  Findings findings(context);
   // A clone has no journal.
   const bool has_journal =
       (context.common.repository.empty() || !context.common.state_dir.empty() ||

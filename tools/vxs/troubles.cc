@@ -13,9 +13,9 @@ namespace {
 constexpr std::int64_t kDayUs = 86'400'000'000;
 constexpr std::uint64_t kMib = 1U << 20U;
 
-class Finder {
+class TroubleFinder {
  public:
-  explicit Finder(const Survey& survey) : survey_(survey) {}
+  explicit TroubleFinder(const Survey& survey) : survey_(survey) {}
 
   std::vector<Trouble> find() {
     if (!survey_.daemon && survey_.daemon.error() == another_daemon_at(survey_.location.socket)) {
@@ -151,6 +151,6 @@ class Finder {
 
 }  // namespace
 
-std::vector<Trouble> find_troubles(const Survey& survey) { return Finder(survey).find(); }
+std::vector<Trouble> find_troubles(const Survey& survey) { return TroubleFinder(survey).find(); }
 
 }  // namespace vxs::tools

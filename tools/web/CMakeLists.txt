@@ -29,11 +29,7 @@ ${rows}  };
 
 }  // namespace vxs::web
 ")
-set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES
-  OBJECT_DEPENDS "${files}" SKIP_UNITY_BUILD_INCLUSION ON)
-
-vxs_library(vxs_web
-  SOURCES access.cc answer.cc listen.cc question.cc server.cc ${CMAKE_CURRENT_BINARY_DIR}/assets.cc
-  LINK vxs_history_reader vxs_http nlohmann_json::nlohmann_json fmt::fmt)
+set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES OBJECT_DEPENDS "${files}")
+vxs_library(vxs_page SOURCES ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
 # ccache does not see the files that the assembler includes.
-set_target_properties(vxs_web PROPERTIES CXX_COMPILER_LAUNCHER "")
+set_target_properties(vxs_page PROPERTIES CXX_COMPILER_LAUNCHER "")

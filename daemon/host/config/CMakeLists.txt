@@ -4,4 +4,3 @@ vxs_library(vxs_config
   SOURCES config.cc file.cc options.cc quota.cc settings.cc words.cc
   LINK vxs_protocol CLI11::CLI11)
 target_compile_definitions(vxs_config PRIVATE VXS_VERSION="${PROJECT_VERSION}")
-vxs_runs_once(file.cc options.cc)

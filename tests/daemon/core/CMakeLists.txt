@@ -3,4 +3,4 @@
 vxs_test(daemon_core_test
   SOURCES guest_test.cc live_update_test.cc outbox_test.cc pins_test.cc
     safety_test.cc
-  LINK vxs_core vxs_test_support TIMEOUT 120)
+  LINK vxs_server vxs_test_support TIMEOUT 120)

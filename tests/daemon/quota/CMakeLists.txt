@@ -2,4 +2,4 @@
 vxs_test(daemon_quota_test
   SOURCES accounts_test.cc control_check_test.cc cost_test.cc fairness_test.cc limits_of_guests_test.cc
     outbox_expiry_test.cc short_journal_test.cc
-  LINK vxs_core vxs_test_support TIMEOUT 120)
+  LINK vxs_server vxs_test_support TIMEOUT 120)

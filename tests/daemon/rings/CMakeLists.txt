@@ -1,12 +1,12 @@
 # The ring transport with the real dispatcher, over a hypervisor and guests in memory.
 vxs_test(daemon_rings_test
   SOURCES flow_test.cc hostile_test.cc ring_test.cc
-  LINK vxs_rings vxs_session_area_support vxs_test_support TIMEOUT 120)
+  LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 120)
 
 # Rings in the session area, and daemons that die.
 vxs_test(daemon_kept_rings_test
   SOURCES kept_ring_test.cc saved_rings_test.cc session_test.cc waiting_ring_test.cc
-  LINK vxs_rings vxs_session_area_support vxs_test_support TIMEOUT 300)
+  LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 300)
 vxs_test(daemon_kept_rings_step_test
   SOURCES kept_step_test.cc
-  LINK vxs_rings vxs_session_area_support vxs_test_support TIMEOUT 600 LABELS crash)
+  LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 600 LABELS crash)

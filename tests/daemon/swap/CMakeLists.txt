@@ -16,7 +16,7 @@ vxs_executable(stand_in_for_422 SOURCES stand_in_for_422.cc)
 add_dependencies(swap_test vxenstored vxs fakexen stand_in_for_422)
 vxs_test(swap_unit_test
   SOURCES give_back_test.cc oxenstored_start_test.cc slot_stream_test.cc
-  LINK vxs_swap TIMEOUT 60)
+  LINK vxs_update TIMEOUT 60)
 
 vxs_executable(swap_soak
   SOURCES soak.cc
