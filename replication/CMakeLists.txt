@@ -33,5 +33,4 @@ vxs_executable(vxenstored-replicate
     ../tools/vxs/open_store.cc
   LINK vxs_replication vxs_etcd vxs_config vxs_process vxs_logging CLI11::CLI11
     nlohmann_json::nlohmann_json PkgConfig::xenstore spdlog::spdlog fmt::fmt Threads::Threads)
-target_compile_definitions(vxenstored-replicate PRIVATE VXS_VERSION="${PROJECT_VERSION}")
 vxs_runs_seldom(vxenstored-replicate)

@@ -82,14 +82,14 @@ void append_small(SmallSet& set, Node* child) noexcept {
 class StructureMeter {
  public:
   StructureMeter(LargeSet& set, Allocator& allocator) noexcept
-      : set_(set), account_(allocator), before_(allocator.reachable()) {}
+      : set_(set), allocator_(allocator), before_(allocator.reachable()) {}
   StructureMeter(const StructureMeter&) = delete;
   StructureMeter& operator=(const StructureMeter&) = delete;
-  ~StructureMeter() { set_.structure_bytes += account_.reachable() - before_; }
+  ~StructureMeter() { set_.structure_bytes += allocator_.reachable() - before_; }
 
  private:
   LargeSet& set_;
-  Allocator& account_;
+  Allocator& allocator_;
   std::size_t before_;
 };
 

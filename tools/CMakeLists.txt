@@ -57,7 +57,6 @@ vxs_library(vxs_tool
     web/access.cc web/answer.cc web/listen.cc web/question.cc web/server.cc
   LINK vxs_page vxs_diagnosis vxs_history_reader vxs_journal vxs_migration vxs_config vxs_process CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
     vxs_http PkgConfig::xenstore Threads::Threads)
-target_compile_definitions(vxs_tool PRIVATE VXS_VERSION="${PROJECT_VERSION}")
 
 vxs_executable(vxs SOURCES vxs/main.cc LINK vxs_tool)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tools)

@@ -16,6 +16,8 @@
 
 namespace vxs::transactions {
 
+/// Kinds from kWrite on change the tree. A transaction's log stores these numbers, and
+/// branch_log.cc takes none above kSetPerms.
 enum class OperationKind : std::uint8_t {
   kRead,
   kDirectory,

@@ -77,12 +77,14 @@ void Server::carry_out(Connection& connection, const Header& header, std::string
                        Admission::Verdict verdict) {
   Request request{.connection = connection, .header = header, .payload = payload};
   current_ = {connection.id(), connection.ordinal};
-  // A copy, because a handler may end the connection.
+  // A guest pays for the records and events that its request causes. `is_guest` is a copy, because
+  // a handler may end the connection.
   const bool is_guest = connection.account != nullptr;
   if (is_guest) {
     delivery_.begin_cause(connection);
     no_room_ = verdict == Admission::Verdict::kNoRoom;
   }
+  // Each way out of this function ends here, and queues the reply.
   const auto finish = [&](const Reply& reply) {
     current_ = {};
     if (!reply.sent) delivery_.answer(request, reply);
@@ -91,7 +93,7 @@ void Server::carry_out(Connection& connection, const Header& header, std::string
     delivery_.end_cause();
   };
 
-  // 1. Look up the type and the transaction. Watches, transactions and domains have handlers.
+  // 1. Look up the type and the transaction. Requests that are not on the tree have handlers.
   const auto entry = look_up(request);
   if (!entry) return finish(reply_error(entry.error()));
   if (entry->handler != nullptr) return finish(entry->handler(*this, request));

@@ -9,6 +9,7 @@
 #include <array>
 #include <iterator>
 
+#include "daemon/host/version.hh"
 #include "protocol/path.hh"
 #include "replication/app/config_file.hh"
 #include "replication/writer/writer_key.hh"
@@ -255,7 +256,7 @@ tl::expected<void, std::string> choose_pools(Parsed& parsed) {
 tl::expected<Options, UsageEnd> parse_command_line(int argc, const char* const* argv) {
   CLI::App app("vxenstored-replicate: copies of Xenstores in etcd", "vxenstored-replicate");
   app.footer(kExitCodes);
-  app.set_version_flag("--version", "vxenstored-replicate " VXS_VERSION);
+  app.set_version_flag("--version", "vxenstored-replicate " + std::string(daemon::kVersion));
   app.require_subcommand(1);
   app.fallthrough();
   Parsed parsed;

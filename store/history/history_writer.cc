@@ -360,11 +360,11 @@ HistoryResult<void> HistoryWriter::publish() {
     const auto finished = pack.finish(objects_->hasher());
     if (!finished) return tl::unexpected(finished.error());
     if (auto done = files_.publish_pack(*finished); !done) return done;
-    pack.reset();
     open_commits_ = 0;
     stats_.objects += finished->objects;
     stats_.bytes += finished->pack.size + finished->index.size();
     keeper_->added(*finished, open_since_);
+    pack.reset();
     stats_.packs = keeper_->pack_count();
   }
   if (auto done = publish_conflicts(); !done) return done;

@@ -101,7 +101,7 @@ class PackBuilder {
   /// to be called then. (Trees are mostly ids.)
   void compress_commits() noexcept { compresses_ = true; }
 
-  /// Number of the pack that is being filled, from 1; finish() begins the next.
+  /// Number of the pack that is being filled, from 1; reset() begins the next.
   [[nodiscard]] std::uint64_t serial() const noexcept { return serial_; }
   [[nodiscard]] std::size_t object_count() const noexcept { return table_.size(); }
   [[nodiscard]] std::uint64_t bytes() const noexcept { return stream_.size(); }
@@ -114,8 +114,8 @@ class PackBuilder {
   /// The bytes of an object of this pack; nothing if it is not here.
   [[nodiscard]] std::optional<ObjectType> read(const ObjectId& id, std::string& out) const;
 
-  /// The files' contents. The builder goes on as it is: a failed write can be tried again. Error:
-  /// kIo.
+  /// The files' contents, of which the pack's bytes are valid until add() or reset(). The builder
+  /// goes on as it is, so that a failed write can be tried again. Error: kIo.
   [[nodiscard]] HistoryResult<FinishedPack> finish(ObjectHasher& hasher);
   /// Begins a new, empty pack.
   void reset();

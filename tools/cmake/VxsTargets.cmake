@@ -58,7 +58,7 @@ elseif(NOT VXS_SANITIZE STREQUAL "")
   message(FATAL_ERROR "VXS_SANITIZE is 'address', 'thread' or empty, not '${VXS_SANITIZE}'")
 endif()
 
-# The tests' own code is compiled quickly rather than well, the code under test as it is shipped.
+# The tests' own code is compiled quickly rather than well.
 # GoogleTest's definition is part of the precompiled header, which fits only code that has it too.
 # Code that it does not fit takes six seconds more, which is worth a warning.
 set(VXS_TEST_CODE_OPTIONS -O0 -DGTEST_HAS_PTHREAD=1 -Winvalid-pch -Wno-error=invalid-pch)
@@ -117,7 +117,7 @@ function(vxs_compile_as kind name)
   target_precompile_headers(${name} REUSE_FROM vxs_pch_${kind})
   vxs_unite(${name})
 endfunction()
-# What measures the product is compiled as the product is.
+# Benchmarks are compiled as the product is, because their loops are measured too.
 function(vxs_compile_by_folder name)
   file(RELATIVE_PATH folder ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
   if(folder MATCHES "^tests" AND NOT folder MATCHES "^tests/bench")

@@ -4,6 +4,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "daemon/host/version.hh"
 #include "tools/vxs/exit_code.hh"
 
 namespace vxs::tools {
@@ -314,7 +315,7 @@ CommandOptions chosen(const CLI::App& app, const Parsed& parsed) {
 std::optional<Options> parse_command_line(int argc, const char* const* argv, int& exit_code) {
   CLI::App app("vxs: read the history and the state of vxenstored", "vxs");
   app.footer(kMoments);
-  app.set_version_flag("--version", "vxs " VXS_VERSION);
+  app.set_version_flag("--version", "vxs " + std::string(daemon::kVersion));
   app.require_subcommand(1);
   app.fallthrough();
   Parsed parsed;

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/host/version.hh"
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/moment.hh"
 #include "store/history_reader/requests.hh"
@@ -46,7 +47,7 @@ std::vector<std::pair<std::string, std::string>> about() {
   const std::string xen = "/sys/hypervisor/version/";
   std::string version = first_line(xen + "major");
   if (!version.empty()) version += '.' + first_line(xen + "minor") + first_line(xen + "extra");
-  return {{"vxs", VXS_VERSION},
+  return {{"vxs", std::string(daemon::kVersion)},
           {"time", reader::format_utc_time(
                        std::chrono::duration_cast<std::chrono::microseconds>(now).count())},
           {"system", first_line("/etc/os-release")},

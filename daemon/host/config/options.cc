@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "daemon/host/config/words.hh"
+#include "daemon/host/version.hh"
 
 namespace vxs::config {
 namespace {
@@ -258,7 +259,7 @@ class CommandLine {
   CommandLine(int argc, const char* const* argv) : argc_(argc), argv_(argv) {
     app_.set_help_flag("-H,--help", "Print this text and exit");
     app_.footer("The manual says more: vxenstored(8), vxenstored.toml(5).");
-    app_.set_version_flag("--version", std::string(kProgram) + " " VXS_VERSION);
+    app_.set_version_flag("--version", std::string(kProgram) + " " + std::string(daemon::kVersion));
     add_files_and_form(app_, config_file_, config_);
     add_tracing(app_, config_);
     add_quotas(app_, config_);
