@@ -126,7 +126,8 @@ TEST_F(LiveUpdateRefused, H5_AVxenstoredOfAnotherTime) {
   const auto copy_with = [&](const std::string& name, const std::function<void(Note&)>& change) {
     const std::string path = copy_of_ours(name);
     std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
-    const std::string program(std::istreambuf_iterator<char>(file), {});
+    std::string program(64 * 1024, '\0');  // the daemon looks no further for the note
+    file.read(program.data(), std::ssize(program));
     const std::string head("\x0b\0\0\0\x14\0\0\0\1\0\0\0vxenstored\0\0", 24);
     const std::size_t at = program.find(head);
     EXPECT_NE(at, std::string::npos);
