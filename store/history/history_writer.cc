@@ -409,6 +409,7 @@ HistoryResult<bool> HistoryWriter::maintain() {
 
 void HistoryWriter::rest() noexcept {
   index_->rest();
+  if (minutes_) minutes_->rest();
   objects_->close();
   objects_->pack().shrink();
   decltype(shown_)().swap(shown_);

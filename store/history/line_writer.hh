@@ -49,6 +49,8 @@ class LineWriter {
   [[nodiscard]] std::size_t commits() const noexcept { return commits_.size(); }
   [[nodiscard]] std::uint64_t bytes() const noexcept { return pack_.bytes(); }
   [[nodiscard]] const std::string& stretch() const noexcept { return stretch_; }
+  /// Gives back the memory of packs that were published.
+  void rest() noexcept { pack_.shrink(); }
 
  private:
   ObjectId add(const ParsedCommit& like, std::string_view message,

@@ -187,6 +187,15 @@ HistoryResult<void> MinuteLine::renew() {
   return keeper_.drop_stretch(stretch);
 }
 
+void MinuteLine::rest() noexcept {
+  last_.message = last_.author = last_.host = {};  // views into scratch_
+  std::string().swap(scratch_);
+  std::string().swap(branch_);
+  text_.rest();
+  line_->rest();
+  if (below_) below_->rest();
+}
+
 std::optional<HistoryError> MinuteLine::take_damage() {
   if (damage_ || !below_) return std::exchange(damage_, std::nullopt);
   return below_->take_damage();

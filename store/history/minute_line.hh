@@ -58,6 +58,8 @@ class MinuteLine {
   [[nodiscard]] std::string person() const { return daemon_of(host_); }
   /// The last commit that was made, visible or not.
   [[nodiscard]] const LineWriter::Tip& tip() const noexcept { return line_->tip(); }
+  /// Gives back the memory that long messages took, also in the branch below.
+  void rest() noexcept;
 
  private:
   /// Of which packs it is.

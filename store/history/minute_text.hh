@@ -37,6 +37,11 @@ class MinuteText {
   /// The domain that did it all, "daemon" or "several".
   [[nodiscard]] const std::string& domain() const noexcept { return domain_; }
   void clear();
+  /// Gives back the memory of earlier, longer texts.
+  void rest() noexcept {
+    lines_.shrink_to_fit();
+    only_.shrink_to_fit();
+  }
 
  private:
   void add_record(std::string_view message, std::int64_t time_us);
