@@ -7,10 +7,7 @@ vxs_library(vxs_bench
           ring_sessions.cc runner.cc sample_tree.cc server.cc simple_scripts.cc supervised.cc
           vm_life.cc vm_sessions.cc
           wire.cc workload.cc
-  LINK vxs_fake_machine Threads::Threads)
-# Where the daemons of this build are, unless the command line says otherwise.
-target_compile_definitions(vxs_bench PRIVATE
-  VXS_BENCH_BUILD_DIR="${CMAKE_BINARY_DIR}" VXS_BENCH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+  LINK vxs_fake_machine vxs_places Threads::Threads)
 
 vxs_executable(loadgen
   SOURCES loadgen.cc options.cc report.cc

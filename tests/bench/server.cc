@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <cstdlib>
 #include <fstream>
 #include <iterator>
 #include <thread>
@@ -107,11 +108,12 @@ bool answers(const std::string& socket_path) {
 }  // namespace
 
 ServerPaths default_server_paths() {
+  const std::filesystem::path build = std::getenv("VXS_BUILD_DIR");  // tests/support/places.c
+  const std::filesystem::path source = std::getenv("VXS_SOURCE_DIR");
   ServerPaths paths;
-  paths.vxenstored = std::filesystem::path(VXS_BENCH_BUILD_DIR) / "daemon" / "vxenstored";
-  paths.run_stock = std::filesystem::path(VXS_BENCH_SOURCE_DIR) / "tests" / "fakexen" / "run-stock";
-  paths.fakexen =
-      std::filesystem::path(VXS_BENCH_BUILD_DIR) / "tests" / "fakexen" / "libfakexen.so";
+  paths.vxenstored = build / "daemon" / "vxenstored";
+  paths.run_stock = source / "tests" / "fakexen" / "run-stock";
+  paths.fakexen = build / "tests" / "fakexen" / "libfakexen.so";
   return paths;
 }
 

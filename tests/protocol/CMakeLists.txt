@@ -14,8 +14,6 @@ vxs_test(protocol_test
     wire_test.cc
   LINK vxs_protocol rapidcheck rapidcheck_gtest
   TIMEOUT 120)
-target_compile_definitions(protocol_test PRIVATE
-  VXS_GOLDEN_DIR="${CMAKE_CURRENT_SOURCE_DIR}/golden")
 
 vxs_test(state_stream_test
   SOURCES
@@ -27,5 +25,3 @@ vxs_test(state_stream_test
     migration/watch_layout_test.cc
   LINK vxs_protocol rapidcheck rapidcheck_gtest
   TIMEOUT 120)
-target_compile_definitions(state_stream_test PRIVATE
-  VXS_STREAM_GOLDEN_DIR="${CMAKE_CURRENT_SOURCE_DIR}/migration/golden")

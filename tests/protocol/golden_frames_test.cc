@@ -137,7 +137,8 @@ void store(const std::filesystem::path& file, std::string_view content) {
   ASSERT_TRUE(out.flush()) << file;
 }
 
-const std::filesystem::path kGolden = VXS_GOLDEN_DIR;
+const std::filesystem::path kGolden =
+    std::filesystem::path(std::getenv("VXS_SOURCE_DIR")) / "tests/protocol/golden";
 
 bool is_accepting() {
   const char* const accept = std::getenv("VXS_ACCEPT");

@@ -1,8 +1,13 @@
+add_library(vxs_places_object OBJECT places.c)
+target_compile_definitions(vxs_places_object PRIVATE BUILD_DIR="${CMAKE_BINARY_DIR}" SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+add_library(vxs_places INTERFACE)
+target_link_libraries(vxs_places INTERFACE $<TARGET_OBJECTS:vxs_places_object>)
+
 vxs_library(vxs_test_support
   SOURCES child_process.cc daemon_ready.cc fake_guest.cc ext4_disk.cc fake_machine.cc fakexen_library.cc frame_client.cc
           small_mount.cc stock_daemon.cc supervised_daemon.cc temp_dir.cc vxenstored_process.cc
           wire_client.cc
-  LINK vxs_fake_machine)
+  LINK vxs_fake_machine vxs_places)
 
 # Runs a program as on Linux 4.19.
 vxs_executable(old_kernel SOURCES old_kernel.cc)

@@ -65,19 +65,17 @@ set(VXS_TEST_CODE_OPTIONS -O0 -DGTEST_HAS_PTHREAD=1 -Winvalid-pch -Wno-error=inv
 
 # The counters the fuzzers steer by. Those of comparisons make every test in the same build half as
 # slow again; VXS_FUZZ=ON has them, VXS_FUZZ=light does without.
-if(VXS_FUZZ)
-  set(VXS_FUZZ_OPTIONS -fsanitize=fuzzer-no-link)
-  if(VXS_FUZZ STREQUAL "light")
-    list(APPEND VXS_FUZZ_OPTIONS -fno-sanitize-coverage=trace-cmp)
-  endif()
+# -fsanitize=fuzzer-no-link means the same, but needs a precompiled header of its own.
+set(VXS_FUZZ_COUNTERS -fsanitize-coverage=inline-8bit-counters,indirect-calls,pc-table,stack-depth)
+if(NOT VXS_FUZZ STREQUAL "light")
+  string(APPEND VXS_FUZZ_COUNTERS ,trace-cmp)
 endif()
 
 # What the product's code alone gets: in that of the tests it would cost the compiler as much time as all
 # the rest together. Not "vptr": to see whether an object is there it opens a pipe, and without descriptors
 # it takes every object for a wild one and ends the process.
-set(VXS_PRODUCT_CODE_OPTIONS ${VXS_FUZZ_OPTIONS})
 if(VXS_SANITIZE STREQUAL "address")
-  list(APPEND VXS_PRODUCT_CODE_OPTIONS -fsanitize=undefined -fno-sanitize=vptr -fno-sanitize-recover=undefined)
+  set(VXS_PRODUCT_CODE_OPTIONS -fsanitize=undefined -fno-sanitize=vptr -fno-sanitize-recover=undefined)
 endif()
 
 # Product code in which no request spends its time is optimised as little as makes sense. That saves g++ a
@@ -162,11 +160,26 @@ function(vxs_test name)
   endif()
   math(EXPR hang "5 * ${A_TIMEOUT}")
   add_executable(${name} ${A_SOURCES})
-  target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK} GTest::gtest GTest::gmock GTest::gtest_main)
+  target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK} vxs_places GTest::gtest GTest::gmock GTest::gtest_main)
   vxs_compile_as(TEST ${name})
   add_test(NAME ${name} COMMAND ${name} ${A_ARGS})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${hang} LABELS "${A_LABELS}"
     ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR};VXS_SOURCE_DIR=${CMAKE_SOURCE_DIR}")
+endfunction()
+
+# vxs_count_for_fuzzers(TARGET): it and our libraries below it get the fuzzers' counters. Other code does
+# without, because they cost time in the compiler and in each test.
+function(vxs_count_for_fuzzers name)
+  get_target_property(options ${name} COMPILE_OPTIONS)
+  if(NOT options OR VXS_FUZZ_COUNTERS IN_LIST options)  # it has no code, or has them
+    return()
+  endif()
+  target_compile_options(${name} PRIVATE ${VXS_FUZZ_COUNTERS})
+  get_target_property(libraries ${name} LINK_LIBRARIES)
+  list(FILTER libraries INCLUDE REGEX "^(vxs|fuzz)_")
+  foreach(library ${libraries})
+    vxs_count_for_fuzzers(${library})
+  endforeach()
 endfunction()
 
 # vxs_fuzzer(NAME SOURCES… LINK…): a libFuzzer target, with VXS_FUZZ only.
@@ -179,4 +192,5 @@ function(vxs_fuzzer name)
   vxs_compile_as(PRODUCT ${name})
   target_link_options(${name} PRIVATE -fsanitize=fuzzer)
   target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK})
+  vxs_count_for_fuzzers(${name})
 endfunction()

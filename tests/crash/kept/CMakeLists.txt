@@ -11,7 +11,6 @@ vxs_executable(kept_soak
 set_target_properties(kept_soak PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/crash)
 add_dependencies(kept_soak vxenstored vxenstored-supervise fakexen)
 
-target_compile_definitions(kept_soak PRIVATE VXS_SOAK_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 # Between supervisor and daemon: sets a crash point before the daemon's first instruction.
 vxs_executable(crash_runner
   SOURCES crash_points.cc crash_runner.cc ${CMAKE_SOURCE_DIR}/daemon/app/own_note.cc

@@ -1,29 +1,12 @@
 // kept_soak: kill -9 of the real daemon below its supervisor at random instants, under clients that
 // each check every promise of kept connections: nothing is lost, and nobody notices.
-#include <stdlib.h>
-
 #include <cstdio>
 #include <exception>
-#include <filesystem>
 #include <optional>
 
 #include "tests/crash/kept/point_plan.hh"
 #include "tests/crash/kept/soak.hh"
 #include "tests/support/temp_dir.hh"
-
-namespace {
-
-// By hand, without ctest: this program lies in <build>/tests/crash.
-void find_build() {
-  std::error_code error;
-  const auto self = std::filesystem::read_symlink("/proc/self/exe", error);
-  if (error) return;
-  const auto build = self.parent_path().parent_path().parent_path();
-  (void)setenv("VXS_BUILD_DIR", build.c_str(), 0);
-  (void)setenv("VXS_SOURCE_DIR", VXS_SOAK_SOURCE_DIR, 0);
-}
-
-}  // namespace
 
 int main(int argc, char** argv) {
   vxs::test::kept::Options options;
@@ -32,7 +15,6 @@ int main(int argc, char** argv) {
               static_cast<unsigned long long>(options.seed), options.durability.c_str(),
               options.journal.c_str(), options.kept ? "kept" : "volatile");
   (void)std::fflush(stdout);
-  find_build();
   std::optional<vxs::test::kept::Soak> soak;
   const vxs::support::TempDir directory;
   try {

@@ -199,16 +199,6 @@ class Soak {
   std::string summary_;
 };
 
-// By hand, without ctest: this program lies in <build>/tests/daemon/swap.
-void find_build() {
-  std::error_code error;
-  const auto self = std::filesystem::read_symlink("/proc/self/exe", error);
-  if (!error) {
-    const auto build = self.parent_path().parent_path().parent_path().parent_path();
-    (void)setenv("VXS_BUILD_DIR", build.c_str(), 0);
-  }
-}
-
 }  // namespace
 }  // namespace vxs::test
 
@@ -226,7 +216,6 @@ int main(int argc, char** argv) {
   if (options.seed == 0) options.seed = std::random_device()();
   std::printf("swap_soak: seed %llu\n", static_cast<unsigned long long>(options.seed));
   (void)std::fflush(stdout);
-  find_build();
   std::unique_ptr<Soak> soak;
   try {
     soak = std::make_unique<Soak>(options);

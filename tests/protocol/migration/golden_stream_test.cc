@@ -54,7 +54,7 @@ TEST(GoldenStream, H9_WhatTheStockDaemonWroteIsRead) {
   const std::string text = describe_stream(golden_bytes("xenstored-4.17.bin"));
   const char* const accept = std::getenv("VXS_ACCEPT");
   if (accept != nullptr && std::string_view(accept) == "1") {
-    std::ofstream(VXS_STREAM_GOLDEN_DIR "/xenstored-4.17.txt", std::ios::binary) << text;
+    std::ofstream(golden_path("xenstored-4.17.txt"), std::ios::binary) << text;
   }
   EXPECT_EQ(text, golden_bytes("xenstored-4.17.txt"));
 }

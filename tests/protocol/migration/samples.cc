@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cctype>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -130,8 +131,12 @@ const Sample& sample_version_2() {
   return sample;
 }
 
+std::string golden_path(const std::string& name) {
+  return std::getenv("VXS_SOURCE_DIR") + ("/tests/protocol/migration/golden/" + name);
+}
+
 std::string golden_bytes(const std::string& name) {
-  const std::filesystem::path file = std::filesystem::path(VXS_STREAM_GOLDEN_DIR) / name;
+  const std::filesystem::path file = golden_path(name);
   std::ifstream in(file, std::ios::binary);
   EXPECT_TRUE(in) << file;
   if (file.extension() != ".hex") return {std::istreambuf_iterator<char>(in), {}};

@@ -21,6 +21,8 @@ struct Sample {
 [[nodiscard]] const Sample& sample_version_1();
 [[nodiscard]] const Sample& sample_version_2();
 
+/// Where golden/<name> lies.
+[[nodiscard]] std::string golden_path(const std::string& name);
 /// golden/<name>: the bytes, of a .hex file those its digits name.
 [[nodiscard]] std::string golden_bytes(const std::string& name);
 
