@@ -55,8 +55,8 @@ std::set<std::string> options_of_page(const std::string& part) {
   return options;
 }
 
-std::string manual() {
-  std::ifstream file(support::required_env("VXS_SOURCE_DIR") + "/tools/man/vxs.1");
+std::string manual(const std::string& name) {
+  std::ifstream file(support::required_env("VXS_SOURCE_DIR") + "/tools/man/" + name);
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
@@ -69,15 +69,15 @@ std::string part_of(const std::string& page, const std::string& command) {
 }
 
 TEST(ManualTest, CommonOptionsAreThoseOfHelp) {
-  const std::string page = manual();
+  const std::string page = manual("vxs.1");
   const std::size_t begin = page.find(".Sh DESCRIPTION");
-  const std::string common = page.substr(begin, page.find("\n.Ss ") - begin);
+  const std::string common = page.substr(begin, page.find("\n.Sh COMMANDS") - begin);
   EXPECT_EQ(options_of_page(common), options_of_help(run_vxs({"--help"}).out));
   EXPECT_EQ(options_of_page(common).count("--state-dir"), 1u);
 }
 
 TEST(ManualTest, OptionsOfEachCommandAreThoseOfItsHelp) {
-  const std::string page = manual();
+  const std::string page = manual("vxs-history.1") + manual("vxs-admin.1");
   for (const std::string& command : kCommands) {
     const std::string part = part_of(page, command);
     EXPECT_NE(part, "") << command;

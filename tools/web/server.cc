@@ -147,7 +147,8 @@ void Server::answer(evhttp_request* request, std::string_view command) {
                        "the token is missing or an old one: open the address that vxs web printed");
   }
   const auto words = words_of(command, fields_of(request));
-  if (!words) return refuse_with(request, 400, "there is no such question: see vxs(1), web");
+  if (!words)
+    return refuse_with(request, 400, "there is no such question: see vxs-history(1), web");
   if (answers_.size() >= kMostAnswers) {
     return refuse_with(request, 503, "too many questions at once: close some pages");
   }

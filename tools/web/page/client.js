@@ -1,5 +1,5 @@
 // Asks the server. A question is a command of vxs, and its answer are the lines that `vxs --json` prints:
-// vxs(1), JSON, has their keys.
+// vxs-json(5) has their keys.
 import { useEffect, useLayoutEffect, useState } from './preact.js';
 import { withZone } from './time.js';
 
