@@ -163,6 +163,28 @@ TEST_F(HistoryMemoryTest, WhatIndexingOldCommitsTookIsLetGoAtRest) {
   ASSERT_GT(std::filesystem::remove_all(repository + '/' + std::string(store::kIndexFolder)), 1U);
   EXPECT_LT(at_rest(), indexed + kSlack);
 }
+
+// The message of a minute tells of all its records, which can be megabytes.
+TEST_F(HistoryMemoryTest, WhatABusyMinuteTookIsLetGoAtRest) {
+  constexpr std::size_t kSlack = 256U << 10U;
+  scenario.keep_versions = false;
+  scenario.time_step_us = 1000;
+  make_records(1, 10'000);
+  scenario.time_step_us = 3'600'000'000;
+  make_records(1, 40);  // so many minutes and hours that the busy ones are published
+  const auto at_rest = [&] {
+    while (writer->maintain().value()) {
+    }
+    writer->rest();
+    const auto heap = ::mallinfo2();
+    return heap.uordblks + heap.hblkhd;
+  };
+  start_over([](store::HistoryOptions& options) { options.size = 1U << 30U; });
+  flush();
+  const std::size_t after_the_minute = at_rest();
+  reopen();
+  EXPECT_LT(after_the_minute, at_rest() + kSlack);
+}
 #endif
 
 // Every operation of publishing a streamed pack fails in turn; then a new writer goes on, as in
