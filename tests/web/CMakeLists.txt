@@ -5,8 +5,9 @@ vxs_test(web_rules_test
 
 if(TARGET vxenstored AND VXS_SANITIZE STREQUAL "")
   vxs_executable(web_make_history SOURCES make_history.cc LINK vxs_history_test_support)
-  add_test(NAME web_page COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run)
-  add_test(NAME web_page_bars COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run bars)
-  set_tests_properties(web_page web_page_bars PROPERTIES
-    TIMEOUT 1800 SKIP_RETURN_CODE 77 ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
+  foreach(part clicks keys security bars)
+    add_test(NAME web_page_${part} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run ${part})
+    set_tests_properties(web_page_${part} PROPERTIES
+      TIMEOUT 1800 SKIP_RETURN_CODE 77 ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
+  endforeach()
 endif()
