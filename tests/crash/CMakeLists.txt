@@ -76,7 +76,7 @@ add_library(planted_bug SHARED planted_bug.cc)
 target_compile_options(planted_bug PRIVATE -O1 -fno-builtin $<$<CXX_COMPILER_ID:GNU>:-fno-tree-loop-distribute-patterns>)
 vxs_test(crash_kept_test
   SOURCES kept_damage_test.cc kept_end_test.cc kept_poison_test.cc kept_test.cc kept/crash_points.cc
-  LINK vxs_crash_support vxs_session_area_support TIMEOUT 300 LABELS crash)
+  LINK vxs_crash_support vxs_session_area_support TIMEOUT 300 LABELS crash PARTS 2)
 add_dependencies(crash_kept_test vxenstored vxenstored-supervise planted_bug)
 
 # What happens to domains, guests and clients while the daemon is down.

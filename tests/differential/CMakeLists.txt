@@ -5,7 +5,7 @@ vxs_library(vxs_differential
 vxs_test(differential_test
   SOURCES differential_test.cc
   LINK vxs_differential
-  TIMEOUT 600)
+  TIMEOUT 600 PARTS 2)
 add_dependencies(differential_test fakexen)
 if(TARGET vxenstored)
   add_dependencies(differential_test vxenstored)

@@ -1,10 +1,10 @@
 # Replication: what decides, in memory; and with real etcd servers, where the client is built.
 vxs_test(replication_test
-  SOURCES copier_test.cc simulation.cc simulation_test.cc writer_test.cc
+  SOURCES copier_test.cc writer_test.cc
   LINK vxs_replication fuzz_support)
-# 100,000 schedules pass through the test's own code.
-target_compile_options(replication_test PRIVATE -O2)
-set_target_properties(replication_test PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
+
+vxs_library(vxs_simulation OPTIMISED SOURCES simulation.cc ../fuzz/memory_env.cc LINK vxs_replication)
+vxs_test(replication_simulation_test SOURCES simulation_test.cc LINK vxs_simulation PARTS 5)
 
 vxs_test(replication_vms_test
   SOURCES host_domains_test.cc vm_list_test.cc
@@ -26,11 +26,11 @@ if(TARGET vxs_etcd)
   vxs_test(replication_etcd_fleet_test
     SOURCES archive_test.cc fleet_test.cc fleet_vms_test.cc roles_test.cc
     LINK vxs_etcd_test_support vxs_replication
-    TIMEOUT 120)
+    TIMEOUT 120 PARTS 2)
   vxs_test(replication_etcd_shared_test
     SOURCES load.cc shared_host.cc shared_test.cc tcp_proxy.cc
     LINK vxs_etcd_test_support vxs_replication
-    TIMEOUT 120)
+    TIMEOUT 120 PARTS 2)
   add_dependencies(replication_etcd_shared_test vxenstored vxenstored-supervise vxenstored-replicate vxs)
   add_dependencies(replication_etcd_fleet_test fakexen vxenstored vxenstored-replicate vxs)
   # Limits of time: a sanitizer's build measures the sanitizer.

@@ -18,9 +18,15 @@ std::uint64_t schedules() {
 #endif
 }
 
-TEST(Simulation, NoAnswerIsEverWrong) {
+/// A fifth of the schedules each, so that ctest can run them side by side.
+constexpr std::uint64_t kParts = 5;
+class Schedules : public testing::TestWithParam<std::uint64_t> {};
+INSTANTIATE_TEST_SUITE_P(Simulation, Schedules, testing::Range<std::uint64_t>(0, kParts));
+
+TEST_P(Schedules, NoAnswerIsEverWrong) {
+  const std::uint64_t count = schedules() / kParts;
   std::size_t answered = 0, takeovers = 0, served = 0;
-  for (std::uint64_t seed = 1; seed <= schedules(); ++seed) {
+  for (std::uint64_t seed = GetParam() * count + 1; seed <= (GetParam() + 1) * count; ++seed) {
     const Outcome outcome = simulate({.seed = seed});
     ASSERT_EQ(outcome.violation, "") << "seed " << seed;
     answered += outcome.answered;
@@ -30,8 +36,8 @@ TEST(Simulation, NoAnswerIsEverWrong) {
   RecordProperty("answered", std::to_string(answered));
   std::printf("%zu answers, %zu takeovers, served at the end in %zu\n", answered, takeovers,
               served);
-  EXPECT_GT(takeovers, 2 * schedules());
-  EXPECT_GT(served, schedules() * 99 / 100);
+  EXPECT_GT(takeovers, 2 * count);
+  EXPECT_GT(served, count * 99 / 100);
 }
 
 // The checker finds what a daemon does wrong that answers when it may not.

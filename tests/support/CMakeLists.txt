@@ -1,3 +1,5 @@
+add_library(vxs_strings OBJECT strings.cc)
+
 add_library(vxs_places_object OBJECT places.c)
 target_compile_definitions(vxs_places_object PRIVATE BUILD_DIR="${CMAKE_BINARY_DIR}" SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 add_library(vxs_places INTERFACE)

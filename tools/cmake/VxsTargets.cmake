@@ -65,17 +65,16 @@ set(VXS_TEST_CODE_OPTIONS -O0 -DGTEST_HAS_PTHREAD=1 -Winvalid-pch -Wno-error=inv
 
 # The counters the fuzzers steer by. Those of comparisons make every test in the same build half as
 # slow again; VXS_FUZZ=ON has them, VXS_FUZZ=light does without.
-# -fsanitize=fuzzer-no-link means the same, but needs a precompiled header of its own.
-set(VXS_FUZZ_COUNTERS -fsanitize-coverage=inline-8bit-counters,indirect-calls,pc-table,stack-depth)
-if(NOT VXS_FUZZ STREQUAL "light")
-  string(APPEND VXS_FUZZ_COUNTERS ,trace-cmp)
-endif()
+set(VXS_LIGHT_COUNTERS -fsanitize-coverage=inline-8bit-counters,indirect-calls,pc-table,stack-depth)
 
 # What the product's code alone gets: in that of the tests it would cost the compiler as much time as all
 # the rest together. Not "vptr": to see whether an object is there it opens a pipe, and without descriptors
 # it takes every object for a wild one and ends the process.
+if(VXS_FUZZ AND NOT VXS_FUZZ STREQUAL "light")
+  set(VXS_PRODUCT_CODE_OPTIONS -fsanitize=fuzzer-no-link)
+endif()
 if(VXS_SANITIZE STREQUAL "address")
-  set(VXS_PRODUCT_CODE_OPTIONS -fsanitize=undefined -fno-sanitize=vptr -fno-sanitize-recover=undefined)
+  list(APPEND VXS_PRODUCT_CODE_OPTIONS -fsanitize=undefined -fno-sanitize=vptr -fno-sanitize-recover=undefined)
 endif()
 
 # Product code in which no request spends its time is optimised as little as makes sense. That saves g++ a
@@ -114,6 +113,11 @@ function(vxs_compile_as kind name)
   target_compile_options(${name} PRIVATE ${VXS_${kind}_CODE_OPTIONS})
   target_precompile_headers(${name} REUSE_FROM vxs_pch_${kind})
   vxs_unite(${name})
+  # These programs have code that is not optimised: see tests/support/strings.cc.
+  get_target_property(type ${name} TYPE)
+  if(type STREQUAL "EXECUTABLE" AND VXS_TESTS AND (kind STREQUAL "TEST" OR VXS_SANITIZE))
+    target_sources(${name} PRIVATE $<TARGET_OBJECTS:vxs_strings>)
+  endif()
 endfunction()
 # Benchmarks are compiled as the product is, because their loops are measured too.
 function(vxs_compile_by_folder name)
@@ -133,12 +137,17 @@ function(vxs_runs_seldom)
   endforeach()
 endfunction()
 
-# vxs_library(NAME SOURCES… LINK…): a static library with the project's flags.
+# vxs_library(NAME [OPTIMISED] SOURCES… LINK…): a static library with the project's flags.
+# OPTIMISED: tests spend their time in this code of theirs, so it is compiled as the product is.
 function(vxs_library name)
-  cmake_parse_arguments(A "" "" "SOURCES;LINK" ${ARGN})
+  cmake_parse_arguments(A OPTIMISED "" "SOURCES;LINK" ${ARGN})
   add_library(${name} STATIC ${A_SOURCES})
   target_link_libraries(${name} PUBLIC vxs_flags ${A_LINK})
-  vxs_compile_by_folder(${name})
+  if(A_OPTIMISED)
+    vxs_compile_as(PRODUCT ${name})
+  else()
+    vxs_compile_by_folder(${name})
+  endif()
 endfunction()
 
 # vxs_executable(NAME SOURCES… LINK…)
@@ -149,12 +158,13 @@ function(vxs_executable name)
   vxs_compile_by_folder(${name})
 endfunction()
 
-# vxs_test(NAME SOURCES… LINK… [TIMEOUT s] [LABELS …] [ARGS …]): one Google Test
+# vxs_test(NAME SOURCES… LINK… [TIMEOUT s] [PARTS n] [LABELS …]): one Google Test
 # binary registered as one ctest test. VXS_BUILD_DIR and VXS_SOURCE_DIR tell it
 # where the binaries under test and the test data lie. TIMEOUT is what a machine
 # without other work may need; five times that is taken for a hang.
+# PARTS: its tests together take more than a minute, so they are dealt out to NAME/1 to NAME/n.
 function(vxs_test name)
-  cmake_parse_arguments(A "" "TIMEOUT" "SOURCES;LINK;LABELS;ARGS" ${ARGN})
+  cmake_parse_arguments(A "" "TIMEOUT;PARTS" "SOURCES;LINK;LABELS" ${ARGN})
   if(NOT A_TIMEOUT)
     set(A_TIMEOUT 300)
   endif()
@@ -162,19 +172,30 @@ function(vxs_test name)
   add_executable(${name} ${A_SOURCES})
   target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK} vxs_places GTest::gtest GTest::gmock GTest::gtest_main)
   vxs_compile_as(TEST ${name})
-  add_test(NAME ${name} COMMAND ${name} ${A_ARGS})
-  set_tests_properties(${name} PROPERTIES TIMEOUT ${hang} LABELS "${A_LABELS}"
-    ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR};VXS_SOURCE_DIR=${CMAKE_SOURCE_DIR}")
+  if(NOT A_PARTS)
+    set(A_PARTS 1)
+  endif()
+  foreach(part RANGE 1 ${A_PARTS})
+    set(test ${name})
+    set(environment VXS_BUILD_DIR=${CMAKE_BINARY_DIR} VXS_SOURCE_DIR=${CMAKE_SOURCE_DIR})
+    if(A_PARTS GREATER 1)
+      math(EXPR index "${part} - 1")
+      string(APPEND test /${part})
+      list(APPEND environment GTEST_TOTAL_SHARDS=${A_PARTS} GTEST_SHARD_INDEX=${index})
+    endif()
+    add_test(NAME ${test} COMMAND ${name})
+    set_tests_properties(${test} PROPERTIES TIMEOUT ${hang} LABELS "${A_LABELS}" ENVIRONMENT "${environment}")
+  endforeach()
 endfunction()
 
 # vxs_count_for_fuzzers(TARGET): it and our libraries below it get the fuzzers' counters. Other code does
 # without, because they cost time in the compiler and in each test.
 function(vxs_count_for_fuzzers name)
   get_target_property(options ${name} COMPILE_OPTIONS)
-  if(NOT options OR VXS_FUZZ_COUNTERS IN_LIST options)  # it has no code, or has them
+  if(NOT options OR VXS_LIGHT_COUNTERS IN_LIST options)  # it has no code, or has them
     return()
   endif()
-  target_compile_options(${name} PRIVATE ${VXS_FUZZ_COUNTERS})
+  target_compile_options(${name} PRIVATE ${VXS_LIGHT_COUNTERS})
   get_target_property(libraries ${name} LINK_LIBRARIES)
   list(FILTER libraries INCLUDE REGEX "^(vxs|fuzz)_")
   foreach(library ${libraries})
@@ -192,5 +213,7 @@ function(vxs_fuzzer name)
   vxs_compile_as(PRODUCT ${name})
   target_link_options(${name} PRIVATE -fsanitize=fuzzer)
   target_link_libraries(${name} PRIVATE vxs_flags ${A_LINK})
-  vxs_count_for_fuzzers(${name})
+  if(VXS_FUZZ STREQUAL "light")
+    vxs_count_for_fuzzers(${name})
+  endif()
 endfunction()

@@ -45,4 +45,4 @@ add_dependencies(crash_points_test vxenstored vxenstored-supervise)
 vxs_test(kept_checkers_test
   SOURCES checkers_test.cc guests_checkers_test.cc scripted_ring.cc scripted_server.cc
           scripted_world.cc units_test.cc
-  LINK vxs_kept_clients TIMEOUT 300 LABELS crash)
+  LINK vxs_kept_clients TIMEOUT 300 LABELS crash PARTS 2)

@@ -38,7 +38,7 @@ add_dependencies(daemon_host_test fakexen vxenstored)
 
 vxs_test(daemon_listener_test
   SOURCES listener_test.cc
-  LINK vxs_app vxs_test_support GTest::gmock TIMEOUT 300)
+  LINK vxs_app vxs_test_support GTest::gmock TIMEOUT 300 PARTS 2)
 add_dependencies(daemon_listener_test fakexen vxenstored vxenstored-supervise)
 
 vxs_test(daemon_lost_directory_test

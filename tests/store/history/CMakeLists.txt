@@ -1,4 +1,4 @@
-vxs_library(vxs_history_test_support
+vxs_library(vxs_history_test_support OPTIMISED
   SOURCES busy_history.cc git_readers.cc git_tool.cc scenario.cc tree_image.cc
   LINK vxs_history vxs_history_reader vxs_journal vxs_store vxs_test_support)
 
@@ -6,12 +6,12 @@ vxs_test(store_history_test
   SOURCES commit_window_test.cc history_writer_test.cc history_message_test.cc git_path_test.cc
           history_lives_test.cc history_snapshot_test.cc joined_writes_test.cc history_memory_test.cc history_depth_test.cc meta_text_test.cc redaction_test.cc subject_test.cc
   LINK vxs_history_test_support
-  LABELS history)
+  LABELS history PARTS 2)
 
 vxs_test(store_history_fault_test
   SOURCES history_fault_test.cc history_maintain_test.cc pack_keeper_test.cc
   LINK vxs_history_test_support
-  LABELS history)
+  LABELS history PARTS 2)
 
 vxs_test(store_history_fold_test
   SOURCES fold_rate_test.cc history_fold_test.cc
@@ -31,7 +31,7 @@ vxs_test(store_history_index_test
 vxs_test(store_history_size_test
   SOURCES history_pins_test.cc history_size_test.cc
   LINK vxs_history_reader vxs_history_test_support
-  LABELS history)
+  LABELS history PARTS 4)
 
 vxs_test(store_history_redact_test
   SOURCES history_redact_test.cc
@@ -42,4 +42,4 @@ vxs_test(store_history_redact_test
 vxs_test(store_history_power_cut_test
   SOURCES history_power_cut_test.cc power_cut_env.cc
   LINK vxs_history_test_support vxs_journal_test_support
-  LABELS history)
+  LABELS history PARTS 2)

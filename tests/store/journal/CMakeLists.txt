@@ -18,7 +18,7 @@ vxs_test(store_checkpoint_test
 
 vxs_test(store_journal_fault_test
   SOURCES journal_fault_test.cc
-  LINK vxs_journal_test_support)
+  LINK vxs_journal_test_support PARTS 2)
 
 vxs_test(store_journal_crash_test
   SOURCES journal_crash_test.cc
