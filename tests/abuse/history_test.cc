@@ -301,15 +301,18 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   // The last node that the guest made before the kill. Later ones wait a minute for their commit.
   std::string newest;
   std::thread guest([&] {
-    while (!stop) {
-      // The request fits the ring, and the one that the daemon dies over is never answered.
-      const std::string path = "n/" + random_text(8);
-      bad().send({.type = kWrite, .payload = zstrings({path}) + random_text(900)});
-      std::optional<Frame> reply;
-      while (!reply && !stop) reply = bad().receive(milliseconds(10));
-      if (!reply || reply->is_error() || killed) continue;
-      newest = path;
-      has_made = true;
+    try {
+      while (!stop) {
+        // The request fits the ring, and the one that the daemon dies over is never answered.
+        const std::string path = "n/" + random_text(8);
+        bad().send({.type = kWrite, .payload = zstrings({path}) + random_text(900)});
+        std::optional<Frame> reply;
+        while (!reply && !stop) reply = bad().receive(milliseconds(10));
+        if (!reply || reply->is_error() || killed) continue;
+        newest = path;
+        has_made = true;
+      }
+    } catch (const WireError&) {  // the daemon died between a reply and its event
     }
   });
   std::this_thread::sleep_for(milliseconds(500));

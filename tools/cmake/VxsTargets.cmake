@@ -113,9 +113,10 @@ function(vxs_compile_as kind name)
   target_compile_options(${name} PRIVATE ${VXS_${kind}_CODE_OPTIONS})
   target_precompile_headers(${name} REUSE_FROM vxs_pch_${kind})
   vxs_unite(${name})
-  # These programs have code that is not optimised: see tests/support/strings.cc.
+  # Programs that have code which is not optimised: see tests/support/strings.cc. Not fuzzers, because
+  # that file has no counters.
   get_target_property(type ${name} TYPE)
-  if(type STREQUAL "EXECUTABLE" AND VXS_TESTS AND (kind STREQUAL "TEST" OR VXS_SANITIZE))
+  if(type STREQUAL "EXECUTABLE" AND VXS_TESTS AND (kind STREQUAL "TEST" OR VXS_SANITIZE) AND NOT name MATCHES "^fuzz_")
     target_sources(${name} PRIVATE $<TARGET_OBJECTS:vxs_strings>)
   endif()
 endfunction()
@@ -158,8 +159,8 @@ function(vxs_executable name)
   vxs_compile_by_folder(${name})
 endfunction()
 
-# vxs_test(NAME SOURCES… LINK… [TIMEOUT s] [PARTS n] [LABELS …]): one Google Test
-# binary registered as one ctest test. VXS_BUILD_DIR and VXS_SOURCE_DIR tell it
+# vxs_test(NAME SOURCES… LINK… [TIMEOUT s] [PARTS n] [LABELS …]): a Google Test
+# program, registered with ctest. VXS_BUILD_DIR and VXS_SOURCE_DIR tell it
 # where the binaries under test and the test data lie. TIMEOUT is what a machine
 # without other work may need; five times that is taken for a hang.
 # PARTS: its tests together take more than a minute, so they are dealt out to NAME/1 to NAME/n.

@@ -22,7 +22,7 @@ vxs_test(store_journal_fault_test
 
 vxs_test(store_journal_crash_test
   SOURCES journal_crash_test.cc
-  LINK vxs_journal_test_support)
+  LINK vxs_journal_test_support PARTS 2)
 
 # Replaces operator new to count allocations.
 vxs_test(store_journal_memory_test
