@@ -85,6 +85,16 @@ bool has_locked(pid_t pid, const struct stat& file) {
   });
 }
 
+/// 0: it has none, or is gone.
+pid_t parent_process(pid_t pid) {
+  constexpr std::string_view kParent = "\nPPid:";
+  const std::string status = proc_file(pid, "status");
+  const std::size_t at = status.find(kParent);
+  pid_t parent = 0;
+  if (at != std::string::npos) std::istringstream(status.substr(at + kParent.size())) >> parent;
+  return parent;
+}
+
 }  // namespace
 
 std::vector<std::string> locked_files(pid_t pid) {
@@ -113,7 +123,9 @@ pid_t lock_holder(const std::string& path) {
     // The service manager keeps descriptors for others.
     return pid != 1 && !is_ending(pid);
   });
-  return holder;
+  // A daemon comes before its supervisor in /proc if the kernel's pids began anew between the two.
+  const pid_t parent = parent_process(holder);
+  return parent > 1 && has_locked(parent, file) && !is_ending(parent) ? parent : holder;
 }
 
 bool is_ending(pid_t pid) {

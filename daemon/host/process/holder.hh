@@ -17,8 +17,9 @@ namespace vxs::process {
 /// one's. Empty also where /proc does not show that process's files.
 [[nodiscard]] std::vector<std::string> locked_files(pid_t pid);
 
-/// The process that has a lock on the file; of several, the first that is not ending. 0: /proc
-/// shows none. Looks through all processes, so it is for failed starts only.
+/// The process that has a lock on the file; of several, one that is not ending, and a supervisor
+/// rather than its daemon. 0: /proc shows none. Looks through all processes, so it is for failed
+/// starts only.
 [[nodiscard]] pid_t lock_holder(const std::string& path);
 
 /// True while a process is on its way out: killed, exiting or a zombie. Its files and locks go one

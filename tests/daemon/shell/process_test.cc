@@ -1,6 +1,7 @@
 // The parts of becoming a daemon that need no process of their own.
 #include <fcntl.h>
 #include <gmock/gmock.h>
+#include <linux/sched.h>
 #include <pthread.h>
 #include <signal.h>
 #include <sys/resource.h>
@@ -164,6 +165,27 @@ TEST(Holder, TellsTheLivingFromThoseThatAreEnding) {
   EXPECT_TRUE(support::eventually([&] { return is_ending(child); }));
   ::waitpid(child, nullptr, 0);
   EXPECT_FALSE(is_ending(child));
+}
+
+// A second start named the daemon instead of its supervisor, and sent it the supervisor's signal.
+TEST(Holder, Bug_IsTheParentAlsoOfAChildWithALowerPid) {
+  const support::TempDir directory;
+  const std::string file = directory.path() + "/lock";
+  const auto lock = FileLock::acquire(file, "lock");
+  ASSERT_TRUE(lock);
+  long child = -1;
+  for (pid_t wanted = ::getpid() - 1; child < 0; --wanted) {
+    clone_args args{};
+    args.exit_signal = SIGCHLD;
+    args.set_tid = reinterpret_cast<std::uintptr_t>(&wanted);
+    args.set_tid_size = 1;
+    child = ::syscall(SYS_clone3, &args, sizeof(args));
+    if (child < 0 && errno != EEXIST) GTEST_SKIP() << "only root can choose a pid, if one is free";
+  }
+  while (child == 0) ::pause();
+  EXPECT_EQ(lock_holder(file), ::getpid());
+  ::kill(static_cast<pid_t>(child), SIGKILL);
+  ::waitpid(static_cast<pid_t>(child), nullptr, 0);
 }
 
 // A start right after kill -9 was refused, because the lock seemed to be a living stranger's.
