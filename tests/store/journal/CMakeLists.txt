@@ -1,5 +1,5 @@
 # The journal under test, with an Env that fails on purpose.
-vxs_library(vxs_journal_test_support
+vxs_library(vxs_journal_test_support OPTIMISED
   SOURCES ../fault_env.cc ../state_changes.cc workload.cc
   LINK vxs_journal)
 

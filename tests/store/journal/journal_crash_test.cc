@@ -94,7 +94,7 @@ TEST_P(JournalCrashes, WhatWasPromisedIsThereAfterEveryCrash) {
       SCOPED_TRACE("life " + std::to_string(life));
       live(env, w, seed % 2 == 0);
       // With the power goes what is known of lost records (docs/journal.md).
-      const Seq last = w.journal->failing() ? w.hashes.rbegin()->first : w.journal->last_seq();
+      const Seq last = w.journal->failing() ? w.trees.rbegin()->first : w.journal->last_seq();
       env.freeze();
       w.drop();
       env.thaw();
@@ -113,7 +113,7 @@ TEST_P(JournalCrashes, WhatWasPromisedIsThereAfterEveryCrash) {
         ASSERT_GE(recovered, w.promised);
       }
       ASSERT_LE(recovered, std::max(last, w.promised));
-      ASSERT_EQ(w.world->tree.state_hash(), w.hashes[recovered]) << "Seq " << recovered;
+      ASSERT_EQ(w.world->tree.state_hash(), w.hash_at(recovered)) << "Seq " << recovered;
       EXPECT_TRUE(w.system_is_as_recorded());
       ASSERT_EQ(w.report.last_seq, recovered);
       if (promise_holds) expect_tail_agrees(env, w);

@@ -51,7 +51,7 @@ class JournalFaults : public ::testing::TestWithParam<Mode> {
     ASSERT_TRUE(w.open()) << what << ": " << w.error.message;
     EXPECT_GE(w.journal->last_seq(), promised) << what;
     EXPECT_LE(w.journal->last_seq(), last) << what;
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[w.journal->last_seq()]) << what;
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(w.journal->last_seq())) << what;
     EXPECT_TRUE(w.system_is_as_recorded());
   }
 };
@@ -111,7 +111,7 @@ TEST_P(JournalFaults, ADiskThatStaysSickIsAnErrorAndHeals) {
         EXPECT_EQ(refused.error().code, code);
         EXPECT_EQ(w.journal->last_seq(), w.journal->safe_seq());
         // The tree in memory is the safe one: reads go on from there.
-        EXPECT_EQ(w.world->tree.state_hash(), w.hashes[w.journal->safe_seq()]);
+        EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(w.journal->safe_seq()));
       }
       env.clear_faults();
       const std::string what =
@@ -239,7 +239,7 @@ TEST_P(LosingJournals, ALostRecordDoesNotReturn) {
     ASSERT_FALSE(w.wait_safe());
     EXPECT_EQ(w.journal->last_seq(), 20U);
     EXPECT_TRUE(w.journal->failing());
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[20]);
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(20));
     EXPECT_TRUE(w.system_is_as_recorded());
     // Killed before the disk is well, and after.
     for (const bool is_well : {false, true}) {
@@ -253,7 +253,7 @@ TEST_P(LosingJournals, ALostRecordDoesNotReturn) {
       env.thaw();
       ASSERT_TRUE(w.open()) << w.error.message;
       EXPECT_EQ(w.journal->last_seq(), 20U) << seed;
-      EXPECT_EQ(w.world->tree.state_hash(), w.hashes[20]);
+      EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(20));
     }
     ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.wait_safe());

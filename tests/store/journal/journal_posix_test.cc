@@ -76,7 +76,7 @@ TEST_P(PosixJournal, RunsAndRecoversAndItsFilesArePrivate) {
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 1001U);
   EXPECT_EQ(w.journal->last_seq(), 3000U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[3000]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(3000));
 }
 
 TEST_P(PosixJournal, G4_CheckpointsThatHaveNoRoomLieOnTheDisk) {
@@ -102,7 +102,7 @@ TEST_P(PosixJournal, G4_CheckpointsThatHaveNoRoomLieOnTheDisk) {
   EXPECT_FALSE(has_lost_checkpoint(*env, w.options.directory));
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 900U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[900]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(900));
 
   // Whoever removes the newest from the disk leaves the one before it, and the records.
   const std::string newest = w.options.directory + "/" + checkpoint_name(900);
@@ -110,7 +110,7 @@ TEST_P(PosixJournal, G4_CheckpointsThatHaveNoRoomLieOnTheDisk) {
   EXPECT_TRUE(has_lost_checkpoint(*env, w.options.directory));
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 600U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[900]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(900));
 
   // A reboot that takes the journal takes them too, and the next checkpoint clears the disk.
   w.journal.reset();

@@ -89,7 +89,7 @@ TEST_P(JournalModes, WhatWasSafeIsThereAfterAKillAcrossManySegments) {
   EXPECT_EQ(w.report.starts, 1U);
   EXPECT_GT(w.report.last_connection, 0U);
   EXPECT_EQ(w.report.bytes_cut, 0U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[safe]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(safe));
 }
 
 TEST_P(JournalModes, ImmediateMeansSafeOnReturnAndOtherwiseOnlyAfterFlush) {
@@ -131,7 +131,7 @@ TEST_P(JournalModes, AFullBudgetIsEnospcUntilACheckpointAndHistoryFreeSegments) 
   const Seq full = w.journal->last_seq();
   EXPECT_EQ(w.journal->append(CommitRecord{.seq = full + 1}).error().code, ENOSPC);
   EXPECT_LE(w.journal->bytes(), w.options.budget_bytes);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[full]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(full));
 
   ASSERT_TRUE(w.checkpoint());
   EXPECT_FALSE(w.journal->probe()) << "history still needs the segments";
@@ -146,7 +146,7 @@ TEST_P(JournalModes, AFullBudgetIsEnospcUntilACheckpointAndHistoryFreeSegments) 
   const Seq expected = survives_kill() ? last : full;  // the checkpoint survives any policy
   EXPECT_EQ(w.journal->last_seq(), expected);
   EXPECT_EQ(w.report.checkpoint_seq, full);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[expected]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(expected));
 }
 
 TEST_P(JournalModes, AFullBudgetThatIsRaisedTakesRecordsAgain) {
@@ -225,7 +225,7 @@ TEST_P(LastingJournals, StateOfAnotherBootIsKeptOrLeftToHistory) {
   w.options.boot_id = kOtherBoot;
   ASSERT_TRUE(w.open());
   EXPECT_TRUE(w.report.other_boot);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[60]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(60));
   kill(w);
 
   // The segment begun just now is of this boot: nothing of another is left to judge but history.
@@ -236,7 +236,7 @@ TEST_P(LastingJournals, StateOfAnotherBootIsKeptOrLeftToHistory) {
   EXPECT_FALSE(w.report.fresh);
   EXPECT_EQ(w.report.records_replayed, 0U);
   EXPECT_EQ(w.journal->last_seq(), 60U) << "numbers are never used twice";
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[0]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(0));
   EXPECT_EQ(w.report.starts, 2U);
   EXPECT_GT(w.report.last_connection, 0U);
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());
@@ -248,7 +248,7 @@ TEST_P(LastingJournals, StateOfAnotherBootIsKeptOrLeftToHistory) {
   EXPECT_FALSE(w.report.other_boot);
   EXPECT_EQ(w.report.records_replayed, 10U);
   EXPECT_EQ(w.journal->last_seq(), 70U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[70]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(70));
 }
 
 TEST_P(JournalModes, ACheckpointFromElsewhereIsAStart) {
@@ -344,7 +344,7 @@ TEST_P(LastingJournals, ADamagedNewestCheckpointLosesNothing) {
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.report.checkpoint_seq, before);
     EXPECT_EQ(w.journal->last_seq(), last);
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[last]);
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(last));
     EXPECT_FALSE(env.exists(file(checkpoint_name(newest)))) << "it would pass for a good one";
   };
   commit(400);

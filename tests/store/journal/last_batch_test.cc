@@ -44,7 +44,7 @@ class LastBatch : public RecoveryTest {
     w.options.boot_id = kOtherBoot;
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), kWritten + 1);
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[kWritten + 1]);
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(kWritten + 1));
     EXPECT_TRUE(w.system_is_as_recorded());
   }
 };
@@ -97,7 +97,7 @@ TEST_F(LastBatch, IsNeverLostByStartsThatEndHalfWay) {
       w.options.boot_id = kOtherBoot;
       ASSERT_TRUE(w.open()) << w.error.message;
       EXPECT_EQ(w.journal->last_seq(), kWritten);
-      EXPECT_EQ(w.world->tree.state_hash(), w.hashes[kWritten]);
+      EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(kWritten));
       kill(w);
     }
   }

@@ -51,7 +51,7 @@ TEST_F(QuorumTest, ACopyThatEndsWithinARecordGivesAllBeforeItInAnyBoot) {
   const std::string file = segments().front();
   const std::string original = env.contents(file);
   const std::uint64_t end = decode_published(original);
-  const auto hashes = w.hashes;
+  const auto trees = w.trees;
   for (const char* boot : {kBoot, kOtherBoot}) {
     w.options.boot_id = boot;
     Seq reached = 12;
@@ -63,7 +63,7 @@ TEST_F(QuorumTest, ACopyThatEndsWithinARecordGivesAllBeforeItInAnyBoot) {
       ASSERT_LE(w.journal->last_seq(), reached);
       ASSERT_GE(w.journal->last_seq() + 1, reached) << "whole records are lost";
       reached = w.journal->last_seq();
-      ASSERT_EQ(w.world->tree.state_hash(), w.hashes[reached]);
+      ASSERT_EQ(w.world->tree.state_hash(), w.hash_at(reached));
     }
     EXPECT_EQ(reached, 0U);
     // And it goes on from there.
@@ -74,8 +74,8 @@ TEST_F(QuorumTest, ACopyThatEndsWithinARecordGivesAllBeforeItInAnyBoot) {
     kill(w);
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), 12U);
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[12]);
-    w.hashes = hashes;  // the next copy has the first Seq 12 again
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(12));
+    w.trees = std::map(trees);  // the next copy has the first Seq 12 again
   }
 }
 

@@ -30,7 +30,7 @@ TEST_F(RecoveryTest, MappedDamageWithinThePublishedLengthIsRefusedAndNamed) {
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 20U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[20]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(20));
   EXPECT_TRUE(w.journal->failing());
   EXPECT_FALSE(w.journal->probe());
   EXPECT_FALSE(w.report.damage.empty());
@@ -94,7 +94,7 @@ TEST_F(RecoveryTest, EveryByteOfAMappedSegmentIsWatched) {
     env.damage(file, at);
     if (!w.open()) continue;
     // Padding, the reserved words, or an opening that the first record could stand in for.
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[w.journal->last_seq()]) << at;
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(w.journal->last_seq())) << at;
     EXPECT_TRUE(w.system_is_as_recorded());
     EXPECT_EQ(w.journal->last_seq(), 12U) << at;
     for (const auto& name : segments()) {
@@ -123,14 +123,14 @@ TEST_F(RecoveryTest, ARecordOfAnEarlierBootThatDidNotSurviveIsCutUnderProcess) {
     EXPECT_EQ(w.journal->last_seq(), 39U);
     EXPECT_GT(w.report.bytes_cut, 0U);
     EXPECT_FALSE(w.report.notes.empty());
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[39]);
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(39));
     ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.wait_safe());
     kill(w);
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), 40U);
     EXPECT_EQ(w.report.bytes_cut, 0U) << "it was cut once and for all";
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[40]);
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(40));
   }
 }
 
@@ -153,7 +153,7 @@ TEST_F(RecoveryTest, DiskDamageBelowDurableIsRefusedAndATornLastBatchIsCut) {
   env.damage(file, find_seq(file, 38) + 25);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 37U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[37]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(37));
   EXPECT_GT(w.report.bytes_cut, 0U);
 }
 
@@ -172,7 +172,7 @@ TEST_F(RecoveryTest, ProcessWrittenDamageInAWholeBatchOfThisBootIsRefused) {
   env.put_file(file, torn);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 37U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[37]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(37));
 }
 
 TEST_F(RecoveryTest, AMissingSegmentInTheMiddleIsDamage) {
@@ -205,7 +205,7 @@ TEST_F(RecoveryTest, ADamagedHeaderIsDamageUnlessACheckpointCoversTheSegment) {
   kill(w);
   env.damage(files[1], 20);
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[400]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(400));
 }
 
 TEST_F(RecoveryTest, ADamagedCheckpointIsReplacedByAnOlderOneAndTheRecords) {
@@ -223,7 +223,7 @@ TEST_F(RecoveryTest, ADamagedCheckpointIsReplacedByAnOlderOneAndTheRecords) {
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 10U);
   EXPECT_EQ(w.journal->last_seq(), 40U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[40]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(40));
   EXPECT_FALSE(w.report.notes.empty());
   ASSERT_TRUE(w.checkpoint());
   kill(w);
@@ -253,7 +253,7 @@ TEST_F(RecoveryTest, ARecordThatDoesNotFitIsDamageAndIsNotHalfApplied) {
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open());
   EXPECT_EQ(w.journal->last_seq(), 10U);
-  EXPECT_EQ(w.world->tree.state_hash(), w.hashes[10]);
+  EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(10));
 }
 
 TEST_F(RecoveryTest, PreparedSegmentsAndTemporaryFilesAreClearedAway) {
@@ -320,7 +320,7 @@ TEST_F(RecoveryTest, AFullOrReadOnlyDiskAtTheStartOpensFailingAndResumes) {
         env.fail(kAnyChange, 1, code, true);
         ASSERT_TRUE(w.open()) << w.error.message;
         EXPECT_TRUE(w.journal->failing());
-        EXPECT_EQ(w.world->tree.state_hash(), w.hashes[25]);
+        EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(25));
         const auto refused = w.journal->append(CommitRecord{.seq = 26});
         ASSERT_FALSE(refused);
         EXPECT_EQ(refused.error().code, code);
@@ -333,7 +333,7 @@ TEST_F(RecoveryTest, AFullOrReadOnlyDiskAtTheStartOpensFailingAndResumes) {
         kill(w);
         ASSERT_TRUE(w.open()) << w.error.message;
         EXPECT_EQ(w.journal->last_seq(), 26U);
-        EXPECT_EQ(w.world->tree.state_hash(), w.hashes[26]);
+        EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(26));
       }
     }
   }

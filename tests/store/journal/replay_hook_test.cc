@@ -22,7 +22,7 @@ std::vector<Told> expected_of(const Workload& w, Seq from, Seq last) {
   for (Seq seq = from + 1; seq <= last; ++seq) {
     const bool commit = w.kinds.at(seq) == 0;
     if (!commit && w.kinds.at(seq) != 3) continue;
-    out.push_back({seq, commit, w.hashes.at(seq - 1), w.hashes.at(seq), true});
+    out.push_back({seq, commit, w.hash_at(seq - 1), w.hash_at(seq), true});
   }
   return out;
 }

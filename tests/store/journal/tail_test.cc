@@ -80,7 +80,7 @@ TEST_P(TailModes, FollowsTheWriterFromAnotherThreadThroughAllSegments) {
   EXPECT_TRUE(w.wait_safe());
   goal = w.journal->last_seq();
   thread.join();
-  EXPECT_EQ(follower.world.tree.state_hash(), w.hashes[1500]);
+  EXPECT_EQ(follower.world.tree.state_hash(), w.hash_at(1500));
 }
 
 TEST_P(TailModes, DeliversNothingThatIsNotSafe) {
@@ -137,7 +137,7 @@ TEST_P(LastingTails, ReadsWhatEarlierRunsLeft) {
   const auto tail = open_tail(env, *w.journal, follower.world.perms, 1);
   while (follower.step(*tail) == JournalTail::Next::kRecord) continue;
   EXPECT_EQ(follower.last, 480U);
-  EXPECT_EQ(follower.world.tree.state_hash(), w.hashes[480]);
+  EXPECT_EQ(follower.world.tree.state_hash(), w.hash_at(480));
   // And from the middle.
   Seq first = 0;
   World world;

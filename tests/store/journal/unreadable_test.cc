@@ -26,7 +26,7 @@ TEST_F(Unreadable, Bug_ASectorOfTheNewestCheckpointCostsNothing) {
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.report.checkpoint_seq, 10U);
     EXPECT_EQ(w.journal->last_seq(), 40U);
-    EXPECT_EQ(w.world->tree.state_hash(), w.hashes[40]);
+    EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(40));
   }
 }
 

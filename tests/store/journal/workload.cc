@@ -33,13 +33,14 @@ World::World()
 
 Workload::Workload(Env& e, JournalOptions o, std::uint64_t seed)
     : env(e), options(std::move(o)), random(seed) {
-  hashes[0] = World().tree.state_hash();
+  const auto empty = std::make_shared<World>();
+  trees.emplace(0, Version{empty, empty->tree});
   systems[0] = std::make_shared<SystemState>();
 }
 
 bool Workload::open() {
   journal.reset();
-  world = std::make_unique<World>();
+  world = std::make_shared<World>();
   auto opened = open_journal(
       env, options, world->perms, world->tree, report, [] {}, replay);
   if (!opened) {
@@ -94,6 +95,11 @@ Change Workload::random_change(std::vector<std::string>& strings, std::size_t va
   return change;
 }
 
+void Workload::note_tree(Seq seq) {
+  trees.erase(seq);  // an assignment would let the world go before its tree
+  trees.emplace(seq, Version{world, world->tree});
+}
+
 RequestId Workload::note_request(Seq seq, ConnectionId connection, std::size_t kind) {
   kinds[seq] = kind;
   return requests[seq] = {connection, seq % 4 == 0 ? 0 : 1000 + seq};
@@ -105,7 +111,7 @@ bool Workload::commit_state(Seq seq) {
   if (!journal->append(StateRecord{seq, 11, made.change, note_request(seq, 1 + seq % 50, 3)}))
     return false;
   if (!system.apply(made.change)) std::abort();  // the generator's error
-  hashes[seq] = world->tree.state_hash();
+  note_tree(seq);
   systems[seq] = std::make_shared<SystemState>(system);
   note_safe();
   return true;
@@ -169,7 +175,7 @@ bool Workload::commit(std::size_t changes, std::size_t value_bytes) {
     tree = before;
     return false;
   }
-  hashes[seq] = tree.state_hash();
+  note_tree(seq);
   systems[seq] = std::make_shared<SystemState>(system);
   note_safe();
   return true;

@@ -60,8 +60,15 @@ class Workload {
   /// Destroys the journal as a kill would leave it: env must be frozen or dead already.
   void drop() { journal.reset(); }
 
-  /// state_hash after each Seq as appended last (lost ones are overwritten).
-  std::map<Seq, std::uint64_t> hashes;
+  /// state_hash of the tree after this Seq.
+  [[nodiscard]] std::uint64_t hash_at(Seq seq) const { return trees.at(seq).tree.state_hash(); }
+
+  struct Version {
+    std::shared_ptr<World> world;  ///< what `tree` needs to live
+    Tree tree;
+  };
+  /// The tree after each Seq as appended last (lost ones are overwritten).
+  std::map<Seq, Version> trees;
   /// The same of the state beside the tree.
   std::map<Seq, std::shared_ptr<const SystemState>> systems;
   /// The request each record said it carried out, if it named one.
@@ -72,7 +79,7 @@ class Workload {
   Env& env;
   JournalOptions options;
   std::mt19937_64 random;
-  std::unique_ptr<World> world;
+  std::shared_ptr<World> world;
   SystemState system;
   std::unique_ptr<Journal> journal;
   RecoveryReport report;
@@ -84,6 +91,7 @@ class Workload {
   [[nodiscard]] bool commit_state(Seq seq);
   /// Notes what the record names. Ordinals of a connection rise, as the daemon counts them.
   RequestId note_request(Seq seq, ConnectionId connection, std::size_t kind);
+  void note_tree(Seq seq);
   void note_safe();
   [[nodiscard]] Change random_change(std::vector<std::string>& strings, std::size_t value_bytes);
   [[nodiscard]] std::string random_node();
