@@ -60,3 +60,5 @@ vxs_library(vxs_tool
 
 vxs_executable(vxs SOURCES vxs/main.cc LINK vxs_tool)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tools)
+# Of all copies of a template's function the linker keeps the first, and these are optimised best.
+target_sources(vxs PRIVATE $<TARGET_OBJECTS:vxs_history_reader> $<TARGET_OBJECTS:vxs_history>)
