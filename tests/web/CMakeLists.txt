@@ -8,6 +8,6 @@ if(TARGET vxenstored AND VXS_SANITIZE STREQUAL "")
   foreach(part clicks keys security bars)
     add_test(NAME web_page_${part} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run ${part})
     set_tests_properties(web_page_${part} PROPERTIES
-      TIMEOUT 1800 SKIP_RETURN_CODE 77 ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
+      COST 50 PROCESSORS 2 TIMEOUT 1800 SKIP_RETURN_CODE 77 ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
   endforeach()
 endif()
