@@ -11,6 +11,7 @@
 #include <string_view>
 #include <thread>
 
+#include "daemon/host/process/peer_process.hh"
 #include "protocol/escape.hh"
 
 namespace vxs::process {
@@ -85,16 +86,6 @@ bool has_locked(pid_t pid, const struct stat& file) {
   });
 }
 
-/// 0: it has none, or is gone.
-pid_t parent_process(pid_t pid) {
-  constexpr std::string_view kParent = "\nPPid:";
-  const std::string status = proc_file(pid, "status");
-  const std::size_t at = status.find(kParent);
-  pid_t parent = 0;
-  if (at != std::string::npos) std::istringstream(status.substr(at + kParent.size())) >> parent;
-  return parent;
-}
-
 }  // namespace
 
 std::vector<std::string> locked_files(pid_t pid) {
@@ -124,7 +115,7 @@ pid_t lock_holder(const std::string& path) {
     return pid != 1 && !is_ending(pid);
   });
   // A daemon comes before its supervisor in /proc if the kernel's pids began anew between the two.
-  const pid_t parent = parent_process(holder);
+  const pid_t parent = parent_pid_of(holder);
   return parent > 1 && has_locked(parent, file) && !is_ending(parent) ? parent : holder;
 }
 

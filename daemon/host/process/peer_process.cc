@@ -28,17 +28,6 @@ std::string read_of(pid_t pid, std::string_view name) {
   return read;
 }
 
-/// "812 (a name) S 790 …": a name may have anything in it.
-pid_t parent_pid_of(pid_t pid) {
-  const std::string stat = read_of(pid, "stat");
-  constexpr std::size_t kToParent = 4;  // ") S "
-  const std::size_t at = stat.rfind(')');
-  pid_t parent = 0;
-  if (at == std::string::npos || at + kToParent > stat.size()) return 0;
-  std::from_chars(stat.data() + at + kToParent, stat.data() + stat.size(), parent);
-  return parent;
-}
-
 /// The last service or scope of the control group, "0::/system.slice/ssh.service".
 std::string unit_of(pid_t pid) {
   const std::string groups = read_of(pid, "cgroup");
@@ -55,6 +44,17 @@ std::string unit_of(pid_t pid) {
 }  // namespace
 
 std::string command_of(pid_t pid) { return read_of(pid, "comm"); }
+
+/// "812 (a name) S 790 …": a name may have anything in it.
+pid_t parent_pid_of(pid_t pid) {
+  const std::string stat = read_of(pid, "stat");
+  constexpr std::size_t kToParent = 4;  // ") S "
+  const std::size_t at = stat.rfind(')');
+  pid_t parent = 0;
+  if (at == std::string::npos || at + kToParent > stat.size()) return 0;
+  std::from_chars(stat.data() + at + kToParent, stat.data() + stat.size(), parent);
+  return parent;
+}
 
 std::string starter_of(pid_t pid, uid_t uid) {
   struct stat process {};

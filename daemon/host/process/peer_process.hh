@@ -10,6 +10,9 @@ namespace vxs::process {
 /// The command name as the kernel keeps it, at most 15 bytes of any kind; "" if there is none.
 [[nodiscard]] std::string command_of(pid_t pid);
 
+/// The process that started it. 0: it has none, or is gone.
+[[nodiscard]] pid_t parent_pid_of(pid_t pid);
+
 /// Describes the parent of process `pid`, and the session in which both run:
 /// "login=1000 unit=ssh.service pid=790 command=vif-bridge".
 ///  - `login`: the id of the user who logged in; `sudo` does not change it.
