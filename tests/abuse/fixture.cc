@@ -74,10 +74,7 @@ void Abuse::TearDown() {
     std::vector<std::uint32_t> domids;
     for (const auto& [domid, guest] : guests_) domids.push_back(domid);
     destroy(domids);
-    for (const std::uint32_t domid : domids) {
-      EXPECT_EQ(ask(dom0(), kIsDomainIntroduced, {std::to_string(domid)}), std::string("F\0", 2));
-      rm(dom0(), home(domid));
-    }
+    for (const std::uint32_t domid : domids) rm(dom0(), home(domid));
     EXPECT_EQ(control(dom0(), {"check"}), "OK");
     EXPECT_EQ(status(dom0(), "nodes"), nodes_before_) << "nodes were left over";
     EXPECT_EQ(status(dom0(), "watches"), watches_before_) << "watches were left over";
@@ -113,6 +110,13 @@ void Abuse::destroy(const std::vector<std::uint32_t>& domids) {
     guests_.erase(domid);
   }
   EXPECT_TRUE(machine_.heard());
+  // The daemon serves requests while it cleans up (docs/abuse.md, G7).
+  for (const std::uint32_t domid : domids) {
+    const auto is_released = [&] {
+      return ask(toolstack(), kIsDomainIntroduced, {std::to_string(domid)}) == zstrings({"F"});
+    };
+    EXPECT_TRUE(eventually(is_released)) << "domain " << domid << " is still introduced";
+  }
 }
 
 long Abuse::memory() const {

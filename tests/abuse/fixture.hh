@@ -72,7 +72,7 @@ class Abuse : public testing::Test {
 
   /// INTRODUCE for a guest that is there; the answer.
   std::string introduce(FakeGuest& guest);
-  /// The domain dies, and its page is let go of.
+  /// The domain dies. Returns when the daemon has let go of its page and cleaned up after it.
   void destroy(const std::vector<std::uint32_t>& domids);
   void destroy(std::uint32_t domid) { destroy(std::vector<std::uint32_t>{domid}); }
 
