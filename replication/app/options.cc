@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <array>
-#include <iterator>
 
 #include "daemon/host/version.hh"
 #include "protocol/path.hh"
@@ -59,7 +58,9 @@ class Sections final : public CLI::ConfigBase {
   Sections(std::vector<PoolOptions>& pools, const CLI::Option& etcd) : pools_(pools), etcd_(etcd) {}
 
   std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
-    const std::string text{std::istreambuf_iterator<char>(input), {}};
+    std::string text;
+    for (std::string line; std::getline(input, line);) text += line + '\n';
+    if (input.bad()) throw CLI::ConfigError("cannot be read");
     auto values = parse_config_text(text);
     if (!values) throw CLI::ConfigError("line " + values.error());
     std::vector<CLI::ConfigItem> items;

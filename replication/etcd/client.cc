@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 #include <grpcpp/grpcpp.h>
 
-#include <fstream>
-#include <iterator>
+#include <cstring>
 #include <optional>
 
 #include "etcd.grpc.pb.h"
+#include "store/read_text.hh"
 
 namespace vxs::replication {
 namespace {
@@ -62,12 +62,14 @@ tl::expected<Address, std::string> parse_address(const std::string& url, bool in
 
 tl::expected<std::string, std::string> read_pem(const std::string& path) {
   if (path.empty()) return std::string();
-  std::ifstream file(path, std::ios::binary);
-  std::string text{std::istreambuf_iterator<char>(file), {}};
-  if (!file || text.find("-----BEGIN ") == std::string::npos) {
-    return tl::unexpected(fmt::format("{}: cannot be read, or is no PEM file", path));
+  auto text = store::read_text(path);
+  if (!text) {
+    return tl::unexpected(fmt::format("{}: cannot be read: {}", path, std::strerror(text.error())));
   }
-  return text;
+  if (text->find("-----BEGIN ") == std::string::npos) {
+    return tl::unexpected(fmt::format("{}: is no PEM file", path));
+  }
+  return *std::move(text);
 }
 
 tl::expected<grpc::SslCredentialsOptions, std::string> read_keys(const ClientOptions& options) {

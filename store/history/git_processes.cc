@@ -2,23 +2,18 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <fstream>
-#include <sstream>
 #include <string_view>
 #include <system_error>
+
+#include "store/read_text.hh"
 
 namespace vxs::store {
 namespace {
 
 namespace fs = std::filesystem;
 
-/// Empty if the process has ended meanwhile, where an iterator over the file would throw.
-std::string text_of(const fs::path& file) {
-  const std::ifstream stream(file, std::ios::binary);
-  std::ostringstream text;
-  text << stream.rdbuf();
-  return text.str();
-}
+/// Empty if the process has ended meanwhile.
+std::string text_of(const fs::path& file) { return read_text(file).value_or(""); }
 
 bool is_process(const fs::path& entry) {
   const std::string name = entry.filename();

@@ -4,14 +4,13 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <fstream>
 #include <map>
-#include <sstream>
 #include <string>
 
 #include "store/history/history_epochs.hh"
 #include "store/history/stretch_times.hh"
 #include "store/history_reader/main_line.hh"
+#include "store/read_text.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -20,22 +19,16 @@ constexpr double kDay = 86'400;
 /// What was written in less than an hour says nothing of a day.
 constexpr std::int64_t kShortest = 3600;
 
-std::string read_text(const std::filesystem::path& path) {
-  std::ostringstream text;
-  text << std::ifstream(path).rdbuf();
-  return text.str();
-}
-
 /// The bytes of each stretch of packs that readers need.
 std::map<std::string, std::uint64_t> bytes_of_stretches(const std::string& path) {
-  const std::string obsolete = read_text(path + "/vxenstored/obsolete");
+  const std::string obsolete = read_text(path + "/vxenstored/obsolete").value_or("");
   std::map<std::string, std::uint64_t> bytes;
   std::error_code error;
   for (const auto& file : std::filesystem::directory_iterator(path + "/objects/pack", error)) {
     const std::filesystem::path keep = file.path();
     const std::string name = keep.stem().string();
     if (keep.extension() != ".keep" || obsolete.find(name) != std::string::npos) continue;
-    const std::string label = read_text(keep);
+    const std::string label = read_text(keep).value_or("");
     for (const char* suffix : {".pack", ".idx"}) {
       const auto size = std::filesystem::file_size(keep.parent_path() / (name + suffix), error);
       if (!error) bytes[label.substr(0, label.find('\n'))] += size;
@@ -108,8 +101,8 @@ ReadResult<HistorySize> measure_history(const Repository& repository, std::int64
         "{} is a copy: only the repository that a daemon writes knows what its parts take", path));
   }
   const auto stretches = bytes_of_stretches(path);
-  const Times times =
-      parse_stretch_times(read_text(path + "/vxenstored/" + std::string(StretchTimes::kFile)));
+  const Times times = parse_stretch_times(
+      read_text(path + "/vxenstored/" + std::string(StretchTimes::kFile)).value_or(""));
   HistorySize size{.changes = measure_changes(stretches, times),
                    .minutes = measure_line(stretches, times, "minutes", now),
                    .hours = measure_line(stretches, times, "hours", now)};

@@ -28,6 +28,7 @@
 #include "tests/bench/error.hh"
 #include "tests/bench/server.hh"
 #include "tests/bench/simple_scripts.hh"
+#include "tests/support/contents.hh"
 
 namespace {
 
@@ -74,10 +75,8 @@ class Observed {
   /// Throws if the command beside the daemon does not run any more.
   void check_beside() {
     if (!beside_ || beside_->running()) return;
-    std::ifstream log(directory_.path() / "beside");
-    std::ostringstream text;
-    text << log.rdbuf();
-    throw BenchError("the command of --beside ended: " + text.str());
+    throw BenchError("the command of --beside ended: " +
+                     vxs::support::contents(directory_.path() / "beside"));
   }
 
   [[nodiscard]] const std::string& socket_path() const { return socket_; }

@@ -5,7 +5,6 @@
 #include <chrono>
 #include <cstdlib>
 #include <fstream>
-#include <iterator>
 #include <thread>
 #include <utility>
 
@@ -13,6 +12,7 @@
 #include "tests/bench/connection.hh"
 #include "tests/bench/echo_server.hh"
 #include "tests/bench/error.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::bench {
 
@@ -32,8 +32,7 @@ constexpr std::array<std::pair<ServerKind, const char*>, 6> kNames{
      {ServerKind::kBefore, "before"}}};
 
 std::string tail_of(const std::filesystem::path& log) {
-  std::ifstream file(log);
-  std::string text{std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
+  std::string text = support::contents(log);
   constexpr std::size_t kMost = 2000;
   return text.size() > kMost ? text.substr(text.size() - kMost) : text;
 }

@@ -4,11 +4,10 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <fstream>
-#include <iterator>
 #include <thread>
 
 #include "tests/bench/error.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::bench {
 
@@ -18,11 +17,6 @@ using Clock = std::chrono::steady_clock;
 
 constexpr int kRestartLimitMs = 120'000;
 constexpr int kStopLimitMs = 120'000;
-
-std::string read_all(const std::filesystem::path& path) {
-  std::ifstream file(path);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
 
 }  // namespace
 
@@ -58,8 +52,9 @@ void Supervised::end() {
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
     const std::string pid = entry.path().filename().string();
     if (pid.find_first_not_of("0123456789") != std::string::npos) continue;
-    const bool ours = read_all(entry.path() / "cmdline").find(directory_.path().string() + "/") !=
-                      std::string::npos;
+    const bool ours =
+        support::contents(entry.path() / "cmdline").find(directory_.path().string() + "/") !=
+        std::string::npos;
     if (ours && std::stol(pid) != ::getpid()) ::kill(static_cast<pid_t>(std::stol(pid)), SIGKILL);
   }
 }
@@ -93,6 +88,6 @@ Clock::time_point Supervised::kill_daemon(int& pidfd) {
   return now;
 }
 
-std::string Supervised::log() const { return read_all(directory_.path() / "log"); }
+std::string Supervised::log() const { return support::contents(directory_.path() / "log"); }
 
 }  // namespace vxs::bench

@@ -1,10 +1,8 @@
 // Chapter H: CONTROL.
 #include <sys/stat.h>
 
-#include <fstream>
-#include <iterator>
-
 #include "tests/conformance/fixture.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -13,11 +11,6 @@ using namespace std::string_literals;
 
 class Control : public Conformance {
  protected:
-  static std::string contents(const std::string& file) {
-    std::ifstream stream(file);
-    return {std::istreambuf_iterator<char>(stream), {}};
-  }
-
   Client client_ = connect();
 };
 
@@ -79,16 +72,17 @@ TEST_F(Control, H2_I10_LogfileTracesRequestsAndLogTurnsItOffAndOn) {
   ASSERT_EQ(stat(file.c_str(), &found), 0);
   EXPECT_EQ(found.st_mode & 07777, 0600U);
   ASSERT_EQ(client_.write(at(), "seen"), kOk);
-  EXPECT_THAT(contents(file), HasSubstr(" WRITE (" + at() + " seen)"));
-  EXPECT_THAT(contents(file), testing::ContainsRegex("io: IN 0x[0-9a-f]+ \\(d0\\) [0-9]{8} "));
+  EXPECT_THAT(support::contents(file), HasSubstr(" WRITE (" + at() + " seen)"));
+  EXPECT_THAT(support::contents(file),
+              testing::ContainsRegex("io: IN 0x[0-9a-f]+ \\(d0\\) [0-9]{8} "));
   ASSERT_EQ(client_.control({"log", "off"}), "OK");
   ASSERT_EQ(client_.write(at(), "hidden"), kOk);
-  EXPECT_THAT(contents(file), testing::Not(HasSubstr("hidden")));
+  EXPECT_THAT(support::contents(file), testing::Not(HasSubstr("hidden")));
   ASSERT_EQ(client_.control({"log", "on"}), "OK");
   { const Client passing = connect(); }
-  ASSERT_TRUE(
-      eventually([&] { return contents(file).find("DESTROY connection") != std::string::npos; }));
-  EXPECT_THAT(contents(file), HasSubstr("obj: CREATE connection"));
+  ASSERT_TRUE(eventually(
+      [&] { return support::contents(file).find("DESTROY connection") != std::string::npos; }));
+  EXPECT_THAT(support::contents(file), HasSubstr("obj: CREATE connection"));
   ASSERT_EQ(client_.control({"log", "off"}), "OK");
   EXPECT_EQ(client_.control({"logfile", "/no/such/directory/file"}), "!ENOENT");
 }
@@ -96,10 +90,10 @@ TEST_F(Control, H2_I10_LogfileTracesRequestsAndLogTurnsItOffAndOn) {
 TEST_F(Control, H2_MemreportIsAppended) {
   const std::string file = daemon().dir() + "/memory";
   ASSERT_EQ(client_.control({"memreport", file}), "OK");
-  const std::string once = contents(file);
+  const std::string once = support::contents(file);
   EXPECT_THAT(once, HasSubstr("heap bytes"));
   ASSERT_EQ(client_.control({"memreport", file}), "OK");
-  EXPECT_GT(contents(file).size(), once.size());
+  EXPECT_GT(support::contents(file).size(), once.size());
 }
 
 TEST_F(Control, Bug_MemreportIntoAFifoWithoutAReaderStopsNobody) {

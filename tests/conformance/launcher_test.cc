@@ -12,6 +12,7 @@
 #include <sstream>
 
 #include "tests/conformance/fixture.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/fakexen_library.hh"
@@ -32,12 +33,7 @@ constexpr const char* kChoom =
     "shift 2\n"
     "exec /usr/bin/choom -n \"$(cat /proc/self/oom_score_adj)\" \"$@\"\n";
 
-std::string contents(const fs::path& file) {
-  std::ifstream stream(file);
-  std::ostringstream text;
-  text << stream.rdbuf();
-  return text.str();
-}
+using support::contents;
 
 class DebianHost : public ::testing::Test {
  protected:

@@ -7,10 +7,9 @@
 #include <unistd.h>
 
 #include <cstring>
-#include <fstream>
-#include <iterator>
 
 #include "tests/conformance/fixture.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/temp_dir.hh"
@@ -20,10 +19,7 @@ namespace {
 
 using std::chrono::seconds;
 
-std::string contents(const std::string& file) {
-  std::ifstream stream(file);
-  return {std::istreambuf_iterator<char>(stream), {}};
-}
+using support::contents;
 
 VxenstoredProcess started(std::vector<std::string> args) {
   return VxenstoredProcess({.args = std::move(args), .parent_dir = "/dev/shm"});

@@ -2,10 +2,8 @@
 
 #include <sys/wait.h>
 
-#include <fstream>
-#include <iterator>
-
 #include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -28,8 +26,7 @@ ClientResult run_client(const std::string& rundir, const std::vector<std::string
   const auto status = child.wait(support::kPatience);
   ClientResult result;
   if (status && WIFEXITED(*status)) result.exit_code = WEXITSTATUS(*status);
-  std::ifstream stream(output);
-  result.output.assign(std::istreambuf_iterator<char>(stream), {});
+  result.output = support::contents(output);
   return result;
 }
 

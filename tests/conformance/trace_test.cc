@@ -1,12 +1,11 @@
 // The lines of the trace file, kind by kind, of the whole daemon. Their form alone is tested in
 // tests/daemon/shell/trace_test.cc.
 #include <csignal>
-#include <fstream>
-#include <iterator>
 #include <regex>
 #include <set>
 
 #include "tests/conformance/fixture.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/patience.hh"
@@ -42,10 +41,7 @@ class TraceLines : public testing::Test {
     return answer(guest.call(type, zstrings(strings), tx));
   }
 
-  [[nodiscard]] std::string text() const {
-    std::ifstream stream(file_);
-    return {std::istreambuf_iterator<char>(stream), {}};
-  }
+  [[nodiscard]] std::string text() const { return support::contents(file_); }
   /// What the last group stands for in each line that is `pattern`, in order.
   [[nodiscard]] std::vector<std::string> found(const std::string& pattern) const {
     const std::string all = text();

@@ -4,8 +4,6 @@
 
 #include <csignal>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 #include <map>
 #include <random>
 #include <regex>
@@ -13,6 +11,7 @@
 
 #include "tests/conformance/fixture.hh"
 #include "tests/conformance/run_client.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
@@ -30,10 +29,7 @@ using Rows = std::vector<std::string>;
 constexpr std::uint32_t kGuest = 5;
 const std::string kSource = support::required_env("VXS_SOURCE_DIR");
 
-std::string contents(const std::string& file) {
-  std::ifstream stream(file, std::ios::binary);
-  return {std::istreambuf_iterator<char>(stream), {}};
-}
+using support::contents;
 
 class Wireshark : public testing::Test {
  protected:

@@ -3,10 +3,9 @@
 
 #include <csignal>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 #include <thread>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/requests.hh"
@@ -72,8 +71,7 @@ TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
       << status;
   for (const auto& entry :
        std::filesystem::directory_iterator(supervisor.state_dir() + "/poison")) {
-    std::ifstream file(entry.path());
-    const std::string text{std::istreambuf_iterator<char>(file), {}};
+    const std::string text = support::contents(entry.path());
     EXPECT_NE(text.find("payload: /c\\0here the planted"), std::string::npos) << text;
     EXPECT_NE(text.find("died-of: a death of signal 6\n"), std::string::npos) << text;
     EXPECT_NE(output.find("the request is kept in " + entry.path().string()), std::string::npos)

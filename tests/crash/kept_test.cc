@@ -4,11 +4,11 @@
 
 #include <atomic>
 #include <filesystem>
-#include <fstream>
 #include <iterator>
 #include <set>
 #include <thread>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/requests.hh"
@@ -249,8 +249,7 @@ TEST_P(Kept, Bug_ThePidFileNamesTheSupervisorWhileThereIsNoDaemon) {
   std::string other = expected;
   std::thread reader([&] {
     while (!done && other == expected) {
-      std::ifstream file(supervised_.dir() + "/pid");
-      other.assign(std::istreambuf_iterator<char>(file), {});
+      other = support::contents(supervised_.dir() + "/pid");
     }
   });
   for (int i = 0; i < 3; ++i) {

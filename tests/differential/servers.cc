@@ -1,8 +1,6 @@
 #include "tests/differential/servers.hh"
 
-#include <fstream>
-#include <iterator>
-
+#include "tests/support/contents.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/temp_dir.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -44,8 +42,7 @@ class StockServer : public Server {
   explicit StockServer(const StartStock& start) : daemon_(start(dir_.path(), "1-32751", "")) {}
   [[nodiscard]] std::string socket_path() const override { return daemon_.socket_path(); }
   [[nodiscard]] std::string output() const override {
-    std::ifstream file(dir_.path() + "/output");
-    return {std::istreambuf_iterator<char>(file), {}};
+    return support::contents(dir_.path() + "/output");
   }
 
  private:
@@ -68,8 +65,7 @@ class StockOnMachine : public Server {
       : daemon_(start(dir_.path(), "", machine_.dir())) {}
   [[nodiscard]] std::string socket_path() const override { return daemon_.socket_path(); }
   [[nodiscard]] std::string output() const override {
-    std::ifstream file(dir_.path() + "/output");
-    return {std::istreambuf_iterator<char>(file), {}};
+    return support::contents(dir_.path() + "/output");
   }
   [[nodiscard]] support::FakeMachine* machine() override { return &machine_; }
 

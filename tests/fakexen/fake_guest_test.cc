@@ -3,13 +3,12 @@
 #include <gtest/gtest.h>
 #include <sys/wait.h>
 
-#include <fstream>
-#include <iterator>
 #include <optional>
 #include <thread>
 #include <vector>
 
 #include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
@@ -24,9 +23,7 @@ using namespace support;
 
 class FakeGuestProgram : public ::testing::Test {
  protected:
-  void SetUp() override {
-    daemon_.emplace(StockDaemon::start_c(dir_.path(), "", machine_.dir()));
-  }
+  void SetUp() override { daemon_.emplace(StockDaemon::start_c(dir_.path(), "", machine_.dir())); }
 
   // A domain with a home, introduced, and its program.
   ChildProcess guest(uint32_t domid, const std::string& mode, const std::string& seconds) {
@@ -54,10 +51,7 @@ class FakeGuestProgram : public ::testing::Test {
   [[nodiscard]] std::string output(uint32_t domid) const {
     return dir_.path() + "/guest." + std::to_string(domid);
   }
-  [[nodiscard]] std::string said(uint32_t domid) const {
-    std::ifstream file(output(domid));
-    return {std::istreambuf_iterator<char>(file), {}};
-  }
+  [[nodiscard]] std::string said(uint32_t domid) const { return support::contents(output(domid)); }
   static bool succeeded(ChildProcess& process) {
     const auto status = process.wait(std::chrono::seconds(30));
     return status && WIFEXITED(*status) && WEXITSTATUS(*status) == 0;

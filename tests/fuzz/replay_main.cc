@@ -2,18 +2,16 @@
 // finding once made stays a test: replay FILE-OR-DIRECTORY...
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 #include <string>
 #include <vector>
 
 #include "tests/fuzz/check.hh"
+#include "tests/support/contents.hh"
 
 namespace {
 
 void run_file(const std::filesystem::path& file) {
-  std::ifstream in(file, std::ios::binary);
-  const std::string input{std::istreambuf_iterator<char>(in), {}};
+  const std::string input = vxs::support::contents(file);
   std::fprintf(stderr, "%s\n", file.filename().c_str());  // the last one named is the one that died
   LLVMFuzzerTestOneInput(reinterpret_cast<const unsigned char*>(input.data()), input.size());
 }

@@ -16,6 +16,7 @@
 #include "protocol/escape.hh"
 #include "protocol/wire.hh"
 #include "tests/protocol/bytes.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::protocol {
 namespace {
@@ -126,11 +127,6 @@ std::string describe(std::string_view encoded) {
   return out;
 }
 
-std::string load(const std::filesystem::path& file) {
-  std::ifstream in(file, std::ios::binary);
-  return {std::istreambuf_iterator<char>(in), {}};
-}
-
 void store(const std::filesystem::path& file, std::string_view content) {
   std::ofstream out(file, std::ios::binary | std::ios::trunc);
   out.write(content.data(), static_cast<std::streamsize>(content.size()));
@@ -155,9 +151,9 @@ TEST(GoldenFrames, A5_EveryMessageTypeKeepsItsBytes) {
       store(kGolden / (name + ".bin"), encoded);
       store(kGolden / (name + ".txt"), describe(encoded));
     }
-    const std::string golden = load(kGolden / (name + ".bin"));
+    const std::string golden = support::contents(kGolden / (name + ".bin"));
     EXPECT_EQ(escaped(encoded), escaped(golden));
-    EXPECT_EQ(describe(golden), load(kGolden / (name + ".txt")));
+    EXPECT_EQ(describe(golden), support::contents(kGolden / (name + ".txt")));
   }
 }
 

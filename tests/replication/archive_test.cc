@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "tests/replication/replicate.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/requests.hh"
@@ -131,8 +132,7 @@ TEST(ReplicationUnits, AreThoseOfSystemdAndOfOurPrograms) {
   for (const char* unit : {"vxenstored-archive.service", "vxenstored-archive.timer",
                            "vxenstored-replicate.service", "vxenstored-shared.service",
                            "vxenstored-commit-graph.service", "vxenstored-commit-graph.timer"}) {
-    std::ifstream file(required_env("VXS_SOURCE_DIR") + "/systemd/" + unit);
-    const std::string text{std::istreambuf_iterator<char>(file), {}};
+    const std::string text = support::contents(required_env("VXS_SOURCE_DIR") + "/systemd/" + unit);
     ASSERT_THAT(text, HasSubstr("Description=")) << unit;
     if (std::smatch match; std::regex_search(text, match, command) && match[2].matched) {
       const Ended help = run_program({match[1], match[2].str().substr(1), "--help"});

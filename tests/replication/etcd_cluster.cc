@@ -8,11 +8,10 @@
 #include <algorithm>
 #include <cstdint>
 #include <cstdlib>
-#include <fstream>
-#include <iterator>
 #include <stdexcept>
 
 #include "tests/replication/replicate.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 
@@ -138,8 +137,7 @@ EtcdCluster::EtcdCluster(int members, std::vector<std::string> arguments) : dir_
 }
 
 std::string EtcdCluster::output(std::size_t member) const {
-  std::ifstream file(commands_.at(member).output);
-  return {std::istreambuf_iterator<char>(file), {}};
+  return support::contents(commands_.at(member).output);
 }
 
 void EtcdCluster::restart(std::size_t member) {

@@ -7,6 +7,7 @@
 
 #include "tests/replication/etcd_cluster.hh"
 #include "tests/replication/replicate.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -33,10 +34,7 @@ class Fleet : public testing::Test {
         {"copy", "--journal", "--interval-ms", "100", "--journal-dir", host_.journal_dir()},
         host_.dir() + "/copy.log");
   }
-  std::string copy_log() const {
-    std::ifstream file(host_.dir() + "/copy.log");
-    return {std::istreambuf_iterator<char>(file), {}};
-  }
+  std::string copy_log() const { return support::contents(host_.dir() + "/copy.log"); }
   Ended fleet(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "fleet");
     return run_fleet(replicate(etcd_.addresses(), "host-b", arguments));
@@ -115,8 +113,7 @@ TEST(FullEtcd, Bug_IsToldOfThoughItStillAnswersReads) {
   const auto copy = start_replicate(
       etcd.addresses(), "host-a", {"copy", "--journal", "--journal-dir", host.journal_dir()}, log);
   EXPECT_TRUE(eventually([&] {
-    std::ifstream file(log);
-    const std::string text{std::istreambuf_iterator<char>(file), {}};
+    const std::string text = support::contents(log);
     return text.find("database space exceeded") != std::string::npos;
   }));
 }
@@ -182,10 +179,19 @@ TEST_F(Fleet, IsACommandOfVxs) {
               HasSubstr(R"("host":"host-c")"));
 }
 
+// The program aborted.
+TEST(ReplicateOptions, Bug_AFileThatOpensAndCannotBeReadIsNamed) {
+  const Ended ca = run_program(replicate({"https://127.0.0.1:1"}, "a", {"--ca", "/etc", "fleet"}));
+  EXPECT_EQ(ca.exit_code, 2);
+  EXPECT_THAT(ca.err, HasSubstr("/etc: cannot be read: Is a directory"));
+  const Ended config = run_program({"vxenstored-replicate", "--config", "/proc/self/mem", "fleet"});
+  EXPECT_EQ(config.exit_code, 2);
+  EXPECT_THAT(config.err, HasSubstr("/proc/self/mem: cannot be read"));
+}
+
 TEST(ReplicateOptions, AreThoseOfTheManual) {
-  std::ifstream file(std::string(std::getenv("VXS_SOURCE_DIR")) +
-                     "/tools/man/vxenstored-replicate.8");
-  const std::string page{std::istreambuf_iterator<char>(file), {}};
+  const std::string page = support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) +
+                                             "/tools/man/vxenstored-replicate.8");
   const std::regex option("--([a-z][a-z-]*)");
   for (const std::vector<std::string>& command : {std::vector<std::string>{},
                                                   {"copy"},

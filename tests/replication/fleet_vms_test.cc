@@ -7,7 +7,6 @@
 #include <ctime>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 
 #include "daemon/host/version.hh"
 #include "replication/vms/vm_entry.hh"
@@ -15,6 +14,7 @@
 #include "tests/replication/etcd_cluster.hh"
 #include "tests/replication/fake_toolstack.hh"
 #include "tests/replication/replicate.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_machine.hh"
 #include "tests/support/patience.hh"
@@ -57,8 +57,7 @@ class FleetVms : public testing::Test {
     return copy;
   }
   std::string read_file(const std::string& name) const {
-    std::ifstream file(dir_.path() + "/" + name);
-    return {std::istreambuf_iterator<char>(file), {}};
+    return support::contents(dir_.path() + "/" + name);
   }
   // What a host's copier would have put into etcd, were it heard of last so long ago.
   void put_host(const std::string& name, std::int64_t silent, const replication::VmEntry& vm) {
@@ -69,9 +68,9 @@ class FleetVms : public testing::Test {
     const replication::WriterKey writer{
         .host = name, .id = "1", .epoch = 1, .beat = 1, .time = clock_before(silent)};
     const auto etcd = cluster.connect_patiently();
-    std::ifstream boot("/proc/sys/kernel/random/boot_id");
-    const std::string list = replication::last_boot_to_json(
-        {.boot = std::string(std::istreambuf_iterator<char>(boot), {}).substr(0, 36), .vms = {vm}});
+    const std::string boot = support::contents("/proc/sys/kernel/random/boot_id");
+    const std::string list =
+        replication::last_boot_to_json({.boot = boot.substr(0, 36), .vms = {vm}});
     const std::string vms = replication::vm_prefix(name);
     ASSERT_EQ(etcd->commit({.guard = replication::writer_key_name(name),
                             .guard_revision = 0,

@@ -3,21 +3,15 @@
 #include <sys/wait.h>
 
 #include <cstdlib>
-#include <fstream>
-#include <iterator>
 #include <stdexcept>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::test {
 namespace {
-
-std::string read_file(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
 
 std::map<std::string, std::string> environment() {
   const std::string build = support::required_env("VXS_BUILD_DIR");
@@ -40,7 +34,7 @@ Ended run_program(const std::vector<std::string>& arguments) {
   const auto status = child.wait(support::kPatience);
   if (!status) throw std::runtime_error(arguments.front() + " does not end");
   return {WIFEXITED(*status) ? WEXITSTATUS(*status) : 128 + WTERMSIG(*status),
-          read_file(dir.path() + "/out"), read_file(dir.path() + "/err")};
+          support::contents(dir.path() + "/out"), support::contents(dir.path() + "/err")};
 }
 
 bool is_late(const std::string& error) {

@@ -2,12 +2,11 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
-#include <fstream>
-#include <iterator>
 #include <regex>
 
 #include "tests/replication/etcd_cluster.hh"
 #include "tests/replication/replicate.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/temp_dir.hh"
@@ -18,15 +17,10 @@ namespace {
 using support::eventually;
 using testing::HasSubstr;
 
-std::string read_file(const std::string& path) {
-  std::ifstream file(path);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
-
 // The commands that the manual has from this text on, with this machine in the place of etcd's.
 std::string commands_after(const std::string& text, const std::string& address) {
   static const std::string page =
-      read_file(support::required_env("VXS_SOURCE_DIR") + "/docs/replication.md");
+      support::contents(support::required_env("VXS_SOURCE_DIR") + "/docs/replication.md");
   const std::size_t begin = page.find("\n```\n", page.find(text)) + 5;
   const std::string block = page.substr(begin, page.find("\n```\n", begin) - begin);
   const std::string placed =
@@ -69,12 +63,12 @@ TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
     return run_fleet(replicate(etcd.addresses(), "x", as(user, {"fleet"})));
   };
   EXPECT_TRUE(eventually([&] { return fleet("operator").out.find("host-a") != std::string::npos; }))
-      << read_file(pem("a"));
+      << support::contents(pem("a"));
 
   // Another host's name, and the list of all.
   const auto other = start_replicate(etcd.addresses(), "host-b", as("host-a", {"copy"}), pem("b"));
-  EXPECT_TRUE(eventually([&] { return !read_file(pem("b")).empty(); }));
-  EXPECT_THAT(read_file(pem("b")),
+  EXPECT_TRUE(eventually([&] { return !support::contents(pem("b")).empty(); }));
+  EXPECT_THAT(support::contents(pem("b")),
               testing::AllOf(HasSubstr("permission denied for /vxs/store/host-b/"),
                              HasSubstr("etcdctl role grant-permission ROLE")));
   const Ended all = fleet("host-a");
@@ -84,8 +78,8 @@ TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
   // One who only reads cannot make a store.
   const auto written =
       start_replicate(etcd.addresses(), "host-c", as("operator", {"copy"}), pem("c"));
-  EXPECT_TRUE(eventually([&] { return !read_file(pem("c")).empty(); }));
-  EXPECT_THAT(read_file(pem("c")), HasSubstr("permission denied for /vxs/store/host-c/"));
+  EXPECT_TRUE(eventually([&] { return !support::contents(pem("c")).empty(); }));
+  EXPECT_THAT(support::contents(pem("c")), HasSubstr("permission denied for /vxs/store/host-c/"));
 }
 
 }  // namespace

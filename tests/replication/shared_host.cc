@@ -4,10 +4,10 @@
 #include <csignal>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 #include <utility>
 
 #include "tests/replication/replicate.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::test {
 namespace {
@@ -39,10 +39,7 @@ SharedHost::SharedHost(const EtcdCluster& etcd, std::string name,
 
 SharedHost::~SharedHost() { kill_all(); }
 
-std::string SharedHost::log() const {
-  std::ifstream file(dir_.path() + "/log");
-  return {std::istreambuf_iterator<char>(file), {}};
-}
+std::string SharedHost::log() const { return support::contents(dir_.path() + "/log"); }
 
 void SharedHost::start() {
   std::vector<std::string> etcd;

@@ -4,20 +4,14 @@
 #include <unistd.h>
 
 #include <cstdlib>
-#include <fstream>
-#include <iterator>
 #include <stdexcept>
 #include <thread>
 
+#include "tests/support/contents.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::support {
 namespace {
-
-std::string text_of(const std::string& path) {
-  std::ifstream file(path);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
 
 bool answers(const std::string& socket_path) {
   try {
@@ -54,10 +48,10 @@ void wait_until_answering(ChildProcess& process, const std::string& socket_path,
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   while (!answers(socket_path)) {
     if (const auto status = process.wait(std::chrono::milliseconds(0))) {
-      throw std::runtime_error("the daemon " + ending(*status) + ":\n" + text_of(output));
+      throw std::runtime_error("the daemon " + ending(*status) + ":\n" + contents(output));
     }
     if (std::chrono::steady_clock::now() >= deadline) {
-      throw std::runtime_error("no answer at " + socket_path + ":\n" + text_of(output));
+      throw std::runtime_error("no answer at " + socket_path + ":\n" + contents(output));
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }

@@ -4,13 +4,13 @@
 
 #include <filesystem>
 #include <fstream>
-#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 
@@ -31,17 +31,9 @@ VxenstoredOptions below_supervisor(VxenstoredOptions options, milliseconds backo
   return options;
 }
 
-/// Of /proc: empty if the process has ended meanwhile, where an iterator over the file would throw.
-std::string text_of(const std::filesystem::path& path) {
-  std::ifstream file(path);
-  std::ostringstream text;
-  text << file.rdbuf();
-  return text.str();
-}
-
 /// Nobody may have waited for it yet.
 bool is_dead(pid_t pid) {
-  const std::string text = text_of("/proc/" + std::to_string(pid) + "/stat");
+  const std::string text = contents("/proc/" + std::to_string(pid) + "/stat");
   const auto name = text.rfind(')');
   return name == std::string::npos || text.compare(name, 3, ") Z") == 0;
 }
@@ -104,7 +96,7 @@ void SupervisedDaemon::end(milliseconds patience) {
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
     const std::string name = entry.path().filename().string();
     if (name.find_first_not_of("0123456789") != std::string::npos) continue;
-    if (text_of(entry.path() / "cmdline").find(dir() + "/") != std::string::npos) {
+    if (contents(entry.path() / "cmdline").find(dir() + "/") != std::string::npos) {
       (void)::kill(static_cast<pid_t>(std::stol(name)), SIGKILL);
     }
   }

@@ -5,11 +5,10 @@
 
 #include <chrono>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 #include <thread>
 #include <utility>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fakexen_library.hh"
 
@@ -51,8 +50,7 @@ std::string VxenstoredProcess::output() const {
     size = std::filesystem::file_size(output_path());
     std::this_thread::sleep_for(kQuiet);
   } while (std::filesystem::file_size(output_path()) != size);
-  std::ifstream file(output_path());
-  return {std::istreambuf_iterator<char>(file), {}};
+  return contents(output_path());
 }
 
 void VxenstoredProcess::kill9() { process_->kill9(); }

@@ -7,10 +7,10 @@
 #include <csignal>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/vxenstored_process.hh"
 #include "tests/support/wire_client.hh"
@@ -26,7 +26,7 @@ using testing::HasSubstr;
 bool damage(const std::string& directory, const std::string& text) {
   for (const auto& entry : std::filesystem::directory_iterator(directory)) {
     std::fstream file(entry.path(), std::ios::in | std::ios::out | std::ios::binary);
-    const std::string all{std::istreambuf_iterator<char>(file), {}};
+    const std::string all = support::contents(entry.path());
     const auto at = all.find(text);
     if (at == std::string::npos) continue;
     file.clear();

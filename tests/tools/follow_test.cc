@@ -2,9 +2,9 @@
 #include <nlohmann/json.hpp>
 
 #include <chrono>
-#include <fstream>
 
 #include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 #include "tests/tools/fixture.hh"
 
@@ -16,10 +16,7 @@ class FollowTest : public SampleTest {
   /// In memory, so that a disk that others fill is no part of the time that is measured.
   FollowTest() : SampleTest("/dev/shm") {}
 
-  [[nodiscard]] std::string printed() const {
-    std::ifstream file(dir_.path() + "/out");
-    return {std::istreambuf_iterator<char>(file), {}};
-  }
+  [[nodiscard]] std::string printed() const { return support::contents(dir_.path() + "/out"); }
   /// Waits until `text` was printed; the time that took.
   std::chrono::milliseconds wait_for(const std::string& text) const {
     const auto begin = std::chrono::steady_clock::now();

@@ -6,8 +6,8 @@
 #include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
-#include <sstream>
 
+#include "tests/support/contents.hh"
 #include "tests/tools/fixture.hh"
 
 namespace vxs::test {
@@ -53,10 +53,9 @@ class ForeignConfigTest : public SampleTest {
   }
   /// What ran since the last call.
   std::string marks() {
-    std::stringstream text;
-    text << std::ifstream(marks_).rdbuf();
+    std::string text = support::contents(marks_);
     fs::remove(marks_);
-    return text.str();
+    return text;
   }
   void remove_object(const store::ObjectId& id) {
     const std::string hex = id.hex();

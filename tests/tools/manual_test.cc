@@ -4,11 +4,11 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <regex>
 #include <set>
 #include <sstream>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/requests.hh"
 #include "tests/support/temp_dir.hh"
@@ -56,8 +56,7 @@ std::set<std::string> options_of_page(const std::string& part) {
 }
 
 std::string manual(const std::string& name) {
-  std::ifstream file(support::required_env("VXS_SOURCE_DIR") + "/tools/man/" + name);
-  return {std::istreambuf_iterator<char>(file), {}};
+  return support::contents(support::required_env("VXS_SOURCE_DIR") + "/tools/man/" + name);
 }
 
 /// The text of ".Ss <command>" up to the next section.

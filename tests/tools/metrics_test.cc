@@ -8,14 +8,13 @@
 #include <unistd.h>
 
 #include <array>
-#include <fstream>
-#include <iterator>
 #include <nlohmann/json.hpp>
 #include <regex>
 #include <set>
 #include <string>
 
 #include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/vxenstored_process.hh"
@@ -28,11 +27,6 @@ namespace {
 
 using support::zstrings;
 using testing::HasSubstr;
-
-std::string read_file(const std::string& path) {
-  std::ifstream file(path);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
 
 std::set<std::string> names_in(const std::string& text) {
   static const std::regex kName("vxenstored_[a-z_]+");
@@ -67,9 +61,9 @@ TEST(MetricsText, HasAllThatAlertsAndDashboardAsk) {
   const std::string text = tools::metrics_text(full_survey());
   const auto said = names_in(text);
   const std::string directory = support::required_env("VXS_SOURCE_DIR") + "/tools/monitoring/";
-  const std::string dashboard = read_file(directory + "dashboard.json");
+  const std::string dashboard = support::contents(directory + "dashboard.json");
   EXPECT_TRUE(nlohmann::json::accept(dashboard));
-  for (const std::string& asks : {read_file(directory + "alerts.yml"), dashboard}) {
+  for (const std::string& asks : {support::contents(directory + "alerts.yml"), dashboard}) {
     const auto names = names_in(asks);
     EXPECT_GT(names.size(), 10U);
     for (const std::string& name : names) EXPECT_TRUE(said.contains(name)) << name;
@@ -127,7 +121,7 @@ TEST_F(MetricsTest, AFileForNodeExporterSaysHowTheDaemonIs) {
   const Outcome run = run_vxs({"metrics", "--output", file}, environment());
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "");
-  const std::string text = read_file(file);
+  const std::string text = support::contents(file);
   EXPECT_THAT(text, HasSubstr("vxenstored_up 1\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_history_state{state=\"ok\"} 1\n"));
   EXPECT_THAT(text, testing::ContainsRegex("vxenstored_resident_memory_bytes [1-9][0-9]+\n"));
@@ -138,7 +132,7 @@ TEST_F(MetricsTest, AFileForNodeExporterSaysHowTheDaemonIs) {
 
   daemon_.kill9();
   EXPECT_EQ(run_vxs({"metrics", "--output", file}, environment()).exit_code, 0);
-  EXPECT_THAT(read_file(file), HasSubstr("vxenstored_up 0\n"));
+  EXPECT_THAT(support::contents(file), HasSubstr("vxenstored_up 0\n"));
   const Outcome lost = run_vxs({"metrics", "--output", "/nowhere/x.prom"}, environment());
   EXPECT_EQ(lost.exit_code, 3);
   EXPECT_THAT(lost.err, HasSubstr("/nowhere/x.prom"));

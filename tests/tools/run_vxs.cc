@@ -7,25 +7,15 @@
 #include <array>
 #include <chrono>
 #include <cstdlib>
-#include <fstream>
-#include <sstream>
 #include <stdexcept>
 
 #include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::test {
-namespace {
-
-std::string read_file(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  std::stringstream text;
-  text << file.rdbuf();
-  return text.str();
-}
-
-}  // namespace
+namespace {}  // namespace
 
 std::string vxs_binary() {
   const std::string path = support::required_env("VXS_BUILD_DIR") + "/tools/vxs";
@@ -47,8 +37,8 @@ Outcome run_vxs(const std::vector<std::string>& arguments,
   if (!status) throw std::runtime_error("vxs does not end");
   Outcome run;
   run.exit_code = WIFEXITED(*status) ? WEXITSTATUS(*status) : 128 + WTERMSIG(*status);
-  run.out = read_file(dir.path() + "/out");
-  run.err = read_file(dir.path() + "/err");
+  run.out = support::contents(dir.path() + "/out");
+  run.err = support::contents(dir.path() + "/err");
   return run;
 }
 

@@ -17,6 +17,7 @@
 #include "protocol/migration/stream_reader.hh"
 #include "protocol/migration/stream_writer.hh"
 #include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
@@ -33,10 +34,6 @@ using namespace support;
 using testing::HasSubstr;
 namespace wire = protocol::migration;
 
-std::string load(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
 void save(const std::string& path, std::string_view bytes) {
   std::ofstream file(path, std::ios::binary | std::ios::trunc);
   file.write(bytes.data(), static_cast<std::streamsize>(bytes.size()));
@@ -60,7 +57,7 @@ std::string listing(const std::string& rundir) {
   command.output = dir.path() + "/out";
   ChildProcess child(command);
   const auto status = child.wait(std::chrono::seconds(30));
-  const std::string out = load(dir.path() + "/out");
+  const std::string out = support::contents(dir.path() + "/out");
   EXPECT_EQ(status, 0) << out;
   return out;
 }
@@ -178,7 +175,7 @@ TEST_F(StockToOurs, H8_TreeGuestsAndWatchesOfTheStockDaemonGoOnWithOurs) {
   const char* const accept = std::getenv("VXS_ACCEPT");
   if (accept != nullptr && std::string_view(accept) == "1") {
     save(required_env("VXS_SOURCE_DIR") + "/tests/protocol/migration/golden/xenstored-4.17.bin",
-         load(file_));
+         support::contents(file_));
   }
 
   const Outcome run = vxs(ours_->dir(), {"import", "--json", file_});
@@ -242,7 +239,7 @@ TEST_F(StockToOurs, Bug_H9_DomainsWithAUniqueIdGoOnWithOurs) {
   const std::string before = listing(rundir_.path());
   dump(dom0);
   // As xenstored writes it since 4.21, of its own domain too.
-  save(file_, changed(load(file_), [](wire::Record& record) {
+  save(file_, changed(support::contents(file_), [](wire::Record& record) {
          auto* one = std::get_if<wire::Connection>(&record);
          if (one == nullptr) return;
          const auto* ring = std::get_if<wire::RingSpec>(&one->spec);
@@ -281,7 +278,8 @@ class OursToStock : public StreamTest {
   /// The packaged C daemon, begun with the stream in file_.
   StockDaemon start_stock(const FakeMachine& machine) {
     const int fd = listen_at(rundir_.path() + "/socket");
-    save(rundir_.path() + "/state_dump", changed(load(file_), [fd](wire::Record& record) {
+    save(rundir_.path() + "/state_dump",
+         changed(support::contents(file_), [fd](wire::Record& record) {
            if (auto* global = std::get_if<wire::Global>(&record)) global->socket_fd = fd;
          }));
     StockDaemon stock = StockDaemon::start_c(rundir_.path(), "", machine.dir(), {"-U"});
@@ -356,12 +354,12 @@ TEST_F(StreamTest, OurStateMovesToAnotherDirectory) {
   const Outcome live = vxs(ours.dir(), {"export", file_});
   ASSERT_EQ(live.exit_code, 0) << live.err;
   EXPECT_THAT(live.out, HasSubstr("version 2, Seq "));
-  const std::string bytes = load(file_);
+  const std::string bytes = support::contents(file_);
   EXPECT_EQ(std::filesystem::status(file_).permissions(),
             std::filesystem::perms::owner_read | std::filesystem::perms::owner_write);
   ASSERT_TRUE(ours.terminate());
   ASSERT_EQ(vxs(ours.dir(), {"export", file_}).exit_code, 0);
-  EXPECT_EQ(load(file_), bytes);
+  EXPECT_EQ(support::contents(file_), bytes);
   EXPECT_FALSE(std::filesystem::exists(file_ + ".tmp"));
 
   forget_state(ours);

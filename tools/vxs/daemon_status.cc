@@ -7,13 +7,12 @@
 #include <chrono>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <functional>
 #include <future>
-#include <iterator>
 #include <string_view>
 #include <thread>
 
+#include "store/read_text.hh"
 #include "tools/vxs/live_store.hh"
 #include "tools/vxs/open_store.hh"
 
@@ -100,14 +99,13 @@ std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
   namespace fs = std::filesystem;
   constexpr std::chrono::seconds kSilent{10};  // it writes each second
   const fs::path path = fs::path(socket).replace_filename(kReplicatorStatusName);
-  std::ifstream file(path);
-  const std::string text{std::istreambuf_iterator<char>(file), {}};
+  const auto text = store::read_text(path);
   std::error_code error;
   const auto written = fs::last_write_time(path, error);
-  if (!file || error) return std::nullopt;
+  if (!text || error) return std::nullopt;
   const auto age =
       std::chrono::duration_cast<std::chrono::seconds>(fs::file_time_type::clock::now() - written);
-  if (age < kSilent) return parse(text);
+  if (age < kSilent) return parse(*text);
   return DaemonStatus{{"error", fmt::format("vxenstored-replicate has said nothing for {} s: see "
                                             "its log, and whether it runs",
                                             age.count())}};

@@ -7,11 +7,11 @@
 #include <cstdlib>
 #include <fstream>
 #include <initializer_list>
-#include <iterator>
 #include <sstream>
 #include <string_view>
 #include <utility>
 
+#include "store/read_text.hh"
 #include "tools/vxs/output.hh"
 #include "tools/vxs/state_place.hh"
 
@@ -89,8 +89,7 @@ class Text {
 
 void add_process(Text& text, std::string_view pid) {
   // "pid (name) state …": the name may hold anything. Processor time is fields 14 and 15.
-  std::ifstream file(fmt::format("/proc/{}/stat", pid));
-  const std::string stat{std::istreambuf_iterator<char>(file), {}};
+  const std::string stat = store::read_text(fmt::format("/proc/{}/stat", pid)).value_or("");
   std::istringstream fields(stat.substr(stat.rfind(')') + 1));
   std::string skipped;
   for (int field = 3; field < 14; ++field) fields >> skipped;

@@ -2,8 +2,6 @@
 #define TOML_EXCEPTIONS 0
 #include <toml++/toml.h>
 
-#include <array>
-#include <fstream>
 #include <string_view>
 #include <utility>
 
@@ -198,20 +196,6 @@ class Reader {
 };
 
 }  // namespace
-
-tl::expected<std::string, ConfigError> read_text(const std::string& path) {
-  std::ifstream stream(path, std::ios::binary);
-  std::string text;
-  std::array<char, 4096> chunk;
-  // read() turns what goes wrong below (a directory, say) into badbit; iterators would throw.
-  while (stream.read(chunk.data(), chunk.size()) || stream.gcount() > 0) {
-    text.append(chunk.data(), static_cast<std::size_t>(stream.gcount()));
-  }
-  if (!stream.is_open() || stream.bad()) {
-    return tl::make_unexpected(ConfigError{path + ": cannot be read"});
-  }
-  return text;
-}
 
 tl::expected<void, ConfigError> parse_text(const std::string& path, std::string_view text,
                                            Config& config) {

@@ -1,10 +1,13 @@
 #include "daemon/host/config/settings.hh"
 
 #include <algorithm>
+#include <cstring>
 #include <filesystem>
 #include <string_view>
 #include <system_error>
 #include <utility>
+
+#include "store/read_text.hh"
 
 namespace vxs::config {
 namespace {
@@ -113,10 +116,12 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
     config.config_file = environment.default_config_file;
   }
   if (!config.config_file.empty()) {
-    auto text = environment.config_text
-                    ? tl::expected<std::string, ConfigError>(*environment.config_text)
-                    : read_text(config.config_file);
-    if (!text) return tl::make_unexpected(std::move(text).error());
+    auto text = environment.config_text ? tl::expected<std::string, int>(*environment.config_text)
+                                        : store::read_text(config.config_file);
+    if (!text) {
+      return tl::make_unexpected(
+          ConfigError{config.config_file + ": cannot be read: " + std::strerror(text.error())});
+    }
     const auto read = parse_text(config.config_file, *text, config);
     if (!read) return tl::make_unexpected(read.error());
     config.config_text = *std::move(text);

@@ -38,8 +38,6 @@ struct ConfigError {
   std::string text;
 };
 
-/// Error: it cannot be read.
-[[nodiscard]] tl::expected<std::string, ConfigError> read_text(const std::string& path);
 /// Writes into `config` what the text of a TOML file says. Unknown keys, wrong types and bad values
 /// are errors with file and line.
 [[nodiscard]] tl::expected<void, ConfigError> parse_text(const std::string& path,
@@ -54,8 +52,8 @@ using Options = std::function<void(Config&)>;
 
 /// Reads `config_file`, or the environment's default file if it exists and none is named, and
 /// merges: option before environment before file before default. For the daemon and for `vxs`,
-/// which has only some of the options. Errors: those of read_text() and parse_text(), and values
-/// that contradict each other.
+/// which has only some of the options. Errors: a file that cannot be read, those of parse_text(),
+/// and values that contradict each other.
 [[nodiscard]] tl::expected<Config, ConfigError> resolve(
     const Options& options, const std::optional<std::string>& config_file,
     const Environment& environment);

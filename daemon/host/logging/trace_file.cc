@@ -12,7 +12,6 @@
 #include <ctime>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 #include <limits>
 #include <system_error>
 #include <utility>
@@ -37,7 +36,10 @@ int open_for_append(const std::string& file) {
 std::string last_bytes(const std::string& file, std::uint64_t size, std::uint64_t count) {
   std::ifstream stream(file, std::ios::binary);
   stream.seekg(static_cast<std::streamoff>(size - std::min(size, count)));
-  return {std::istreambuf_iterator<char>(stream), {}};
+  std::string bytes(count, '\0');
+  stream.read(bytes.data(), static_cast<std::streamsize>(count));
+  bytes.resize(static_cast<std::size_t>(stream.gcount()));
+  return bytes;
 }
 
 /// The directory of relative names is the daemon's own business (I12); others are not.

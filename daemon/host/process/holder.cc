@@ -13,6 +13,7 @@
 
 #include "daemon/host/process/peer_process.hh"
 #include "protocol/escape.hh"
+#include "store/read_text.hh"
 
 namespace vxs::process {
 namespace {
@@ -38,10 +39,7 @@ std::string command_line(pid_t pid) {
 }
 
 std::string proc_file(pid_t pid, const char* name) {
-  std::ifstream stream("/proc/" + std::to_string(pid) + "/" + name, std::ios::binary);
-  std::ostringstream text;
-  text << stream.rdbuf();
-  return text.str();
+  return store::read_text("/proc/" + std::to_string(pid) + "/" + name).value_or("");
 }
 
 /// A hexadecimal mask of /proc/<pid>/status; 0 if it is not there.

@@ -2,11 +2,8 @@
 
 #include <fcntl.h>
 
-#include <fstream>
-#include <iterator>
-#include <optional>
-
 #include "daemon/host/process/descriptor.hh"
+#include "store/read_text.hh"
 
 namespace vxs::process {
 namespace {
@@ -21,21 +18,15 @@ std::string first_that_opens(const std::vector<std::string>& devices) {
   return {};
 }
 
-std::optional<std::string> text_of(const std::string& path) {
-  std::ifstream file(path);
-  if (!file) return std::nullopt;
-  return std::string(std::istreambuf_iterator<char>(file), {});
-}
-
 /// Whether this is dom0, or another domain that controls Xen. Guests have the type, too.
 bool controls_xen(const XenFiles& files) {
-  const auto type = text_of(files.hypervisor + "/type");
+  const auto type = store::read_text(files.hypervisor + "/type");
   if (!type || !type->starts_with("xen")) return false;
-  if (const auto capabilities = text_of(files.capabilities)) {
+  if (const auto capabilities = store::read_text(files.capabilities)) {
     return capabilities->find("control_d") != std::string::npos;
   }
   // Without xenfs: dom0 has no uuid until a toolstack gives it one, which needs xenfs.
-  return text_of(files.hypervisor + "/uuid").value_or("").find_first_not_of("0-\n") ==
+  return store::read_text(files.hypervisor + "/uuid").value_or("").find_first_not_of("0-\n") ==
          std::string::npos;
 }
 

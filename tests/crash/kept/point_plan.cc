@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 #include <set>
 #include <stdexcept>
 #include <utility>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/requests.hh"
 
@@ -37,8 +37,7 @@ std::string expected_answer(const ListedPoint& point) {
 
 // The command line of a process, with one blank between words.
 std::string command_line_of(pid_t pid) {
-  std::ifstream file("/proc/" + std::to_string(pid) + "/cmdline", std::ios::binary);
-  std::string line{std::istreambuf_iterator<char>(file), {}};
+  std::string line = support::contents("/proc/" + std::to_string(pid) + "/cmdline");
   while (!line.empty() && line.back() == '\0') line.pop_back();
   std::replace(line.begin(), line.end(), '\0', ' ');
   return line;

@@ -9,7 +9,6 @@
 #include <filesystem>
 #include <fstream>
 #include <functional>
-#include <iterator>
 #include <memory>
 #include <sstream>
 #include <stdexcept>
@@ -17,6 +16,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/fake_guest.hh"
 #include "tests/support/fake_machine.hh"
@@ -32,10 +32,7 @@ using namespace support;
 using testing::HasSubstr;
 using testing::Not;
 
-std::string contents(const std::string& file) {
-  std::ifstream stream(file);
-  return {std::istreambuf_iterator<char>(stream), {}};
-}
+using support::contents;
 
 std::string global_quota(const std::string& socket, std::string_view name) {
   return WireClient(socket).call(kGetQuota, zstrings({name})).payload.c_str();

@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 
 #include <fstream>
-#include <iterator>
 #include <memory>
 
+#include "tests/support/contents.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::test {
@@ -30,11 +30,6 @@ PoisonedRequest request() {
   return request;
 }
 
-std::string read_all(const std::string& path) {
-  std::ifstream file(path);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
-
 class Bundles : public testing::Test {
  protected:
   support::TempDir dir_;
@@ -47,7 +42,7 @@ TEST_F(Bundles, OneSaysWhoAskedWhatAndHowTheDaemonDied) {
   const auto path = bundles_.write(request());
   ASSERT_TRUE(path.has_value()) << path.error().what;
   EXPECT_EQ(*path, where_ + "/20251122T172000Z-17-4");
-  const std::string text = read_all(*path);
+  const std::string text = support::contents(*path);
   for (const char* part :
        {"time: 2025-11-22T17:20:00Z\n", "version: 1.2.3\n", "died-of: a death of signal 6\n",
         "connection: connection 17 (pid 5)\n", "ordinal: 4\n", "type: 11 WRITE\n", "req-id: 258\n",

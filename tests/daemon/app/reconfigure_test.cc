@@ -12,6 +12,7 @@
 
 #include "daemon/host/config/settings.hh"
 #include "tests/daemon/quota/quota_fixture.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::test {
@@ -24,10 +25,7 @@ using testing::HasSubstr;
 using testing::Not;
 
 std::string source_file(const std::string& name) {
-  std::ifstream stream(std::string(std::getenv("VXS_SOURCE_DIR")) + "/" + name);
-  std::ostringstream text;
-  text << stream.rdbuf();
-  return text.str();
+  return support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) + "/" + name);
 }
 
 class Reconfigure : public QuotaTest {
@@ -48,11 +46,6 @@ class Reconfigure : public QuotaTest {
                          .history = nullptr},
                         read(text));
   }
-  static std::string contents(const std::string& file) {
-    std::ifstream stream(file);
-    return {std::istreambuf_iterator<char>(stream), {}};
-  }
-
   support::TempDir dir_{"/dev/shm"};
   Config config_ = read("");
   logging::TraceFile trace_{dir_.path()};
@@ -201,12 +194,12 @@ TEST_F(Reconfigure, ATraceFileThatCannotBeOpenedLeavesTheOneBefore) {
   take("[trace]\nfile = '/nowhere/at/all'\n");
   ASSERT_TRUE(trace_.is_open());
   ASSERT_TRUE(trace_.append("goes on\n"));
-  EXPECT_THAT(contents(good), HasSubstr("goes on"));
+  EXPECT_THAT(support::contents(good), HasSubstr("goes on"));
   EXPECT_EQ(config_.trace_file, good) << "so that the next time it is tried again";
   take("");
   EXPECT_FALSE(trace_.is_open());
   take("log-dir = '" + dir_.path() + "/logs'\n[trace]\nfile = 'new'\n");
-  EXPECT_THAT(contents(dir_.path() + "/logs/new"), HasSubstr("***"));
+  EXPECT_THAT(support::contents(dir_.path() + "/logs/new"), HasSubstr("***"));
 }
 
 }  // namespace

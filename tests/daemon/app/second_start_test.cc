@@ -12,13 +12,13 @@
 #include <fstream>
 #include <functional>
 #include <future>
-#include <iterator>
 #include <memory>
 #include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/stock_daemon.hh"
@@ -33,10 +33,7 @@ using support::zstrings;
 using testing::AllOf;
 using testing::HasSubstr;
 
-std::string contents(const std::string& file) {
-  std::ifstream stream(file);
-  return {std::istreambuf_iterator<char>(stream), {}};
-}
+using support::contents;
 
 std::string named(pid_t pid) { return "pid " + std::to_string(pid) + " ("; }
 

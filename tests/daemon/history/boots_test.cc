@@ -2,11 +2,11 @@
 #include <atomic>
 #include <chrono>
 #include <fstream>
-#include <iterator>
 #include <thread>
 
 #include "daemon/history/history_thread.hh"
 #include "tests/store/history/history_fixture.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 
 namespace vxs::history_test {
@@ -48,8 +48,7 @@ class BootsTest : public ::testing::Test {
     lost_summary_ = true;
   }
   [[nodiscard]] bool lacks_summary() const {
-    std::ifstream file(repository_ + "/vxenstored/beyond-share");
-    const std::string text{std::istreambuf_iterator<char>(file), {}};
+    const std::string text = support::contents(repository_ + "/vxenstored/beyond-share");
     return text.find("summary-missing") != std::string::npos;
   }
 

@@ -1,10 +1,9 @@
 // The unit that has stock git index the history, run on one.
 #include <cstdlib>
-#include <fstream>
-#include <iterator>
 #include <string>
 
 #include "tests/store/history/history_fixture.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::history_test {
 namespace {
@@ -19,9 +18,8 @@ class CommitGraphUnit : public HistoryFixture {
   }
   /// Its command, on this repository.
   int run() {
-    std::ifstream file(std::string(std::getenv("VXS_SOURCE_DIR")) +
-                       "/systemd/vxenstored-commit-graph.service");
-    const std::string unit{std::istreambuf_iterator<char>(file), {}};
+    const std::string unit = support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) +
+                                               "/systemd/vxenstored-commit-graph.service");
     const std::string key = "ExecStart=", place = "/var/lib/vxenstored/history.git";
     const std::size_t begin = unit.find(key) + key.size();
     std::string command = unit.substr(begin, unit.find('\n', begin) - begin);

@@ -11,6 +11,7 @@
 
 #include "daemon/host/process/elf_note.hh"
 #include "tests/daemon/live_update/update_fixture.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 #include "tests/support/stock_daemon.hh"
 #include "tests/support/temp_dir.hh"
@@ -44,8 +45,7 @@ std::map<std::string, std::string> contents(const std::string& directory) {
   std::map<std::string, std::string> files;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(directory)) {
     if (!entry.is_regular_file()) continue;
-    std::ifstream file(entry.path(), std::ios::binary);
-    files[entry.path()].assign(std::istreambuf_iterator<char>(file), {});
+    files[entry.path()] = support::contents(entry.path());
   }
   return files;
 }

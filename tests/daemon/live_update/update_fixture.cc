@@ -10,17 +10,13 @@
 #include <iterator>
 #include <thread>
 
+#include "tests/support/contents.hh"
 #include "tests/support/xen_program.hh"
 
 namespace vxs::test {
 namespace {
 
 std::string build_dir() { return std::getenv("VXS_BUILD_DIR"); }
-
-std::string text_of(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
 
 support::Command control(const std::string& rundir, const std::vector<std::string>& words,
                          const std::string& output) {
@@ -53,7 +49,7 @@ int Asking::end(std::chrono::milliseconds patience) {
   return status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1;
 }
 
-std::string Asking::output() const { return text_of(output_); }
+std::string Asking::output() const { return support::contents(output_); }
 
 LiveUpdate::LiveUpdate(std::vector<std::string> more, const std::string& parent,
                        const std::string& machine)
@@ -65,7 +61,8 @@ LiveUpdate::~LiveUpdate() {
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
     const std::string pid = entry.path().filename().string();
     if (pid.find_first_not_of("0123456789") != std::string::npos) continue;
-    if (text_of(entry.path() / "cmdline").find(supervisor.dir() + "/") != std::string::npos) {
+    if (support::contents(entry.path() / "cmdline").find(supervisor.dir() + "/") !=
+        std::string::npos) {
       ::kill(static_cast<pid_t>(std::stol(pid)), SIGKILL);
     }
   }

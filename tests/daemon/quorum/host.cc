@@ -4,9 +4,9 @@
 
 #include <filesystem>
 #include <fstream>
-#include <sstream>
 
 #include "daemon/host/process/file_lock.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/daemon_ready.hh"
 
 namespace vxs::test {
@@ -85,10 +85,6 @@ void Host::lose() {
   replicator_.reset();
 }
 
-std::string Host::output() const {
-  std::ostringstream text;
-  text << std::ifstream(dir() + "/output").rdbuf();
-  return text.str();
-}
+std::string Host::output() const { return support::contents(dir() + "/output"); }
 
 }  // namespace vxs::test

@@ -11,6 +11,7 @@
 
 #include "daemon/host/process/descriptor.hh"
 #include "tests/daemon/shell/tiny_daemon.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 
 namespace vxs::testing_shell {
@@ -37,13 +38,15 @@ class DaemonForm : public TinyDaemonTest {
     }
   }
 
-  [[nodiscard]] int background_pid() const { return std::atoi(read_text(in("pid")).c_str()); }
+  [[nodiscard]] int background_pid() const {
+    return std::atoi(support::contents(in("pid")).c_str());
+  }
 
   /// "key=value" of the report, which the daemon writes after it said that it is ready.
   std::string reported(const std::string& key) {
-    EXPECT_TRUE(
-        eventually([&] { return read_text(in("report")).find("end=1") != std::string::npos; }));
-    const std::string text = "\n" + read_text(in("report"));
+    EXPECT_TRUE(eventually(
+        [&] { return support::contents(in("report")).find("end=1") != std::string::npos; }));
+    const std::string text = "\n" + support::contents(in("report"));
     const std::size_t at = text.find("\n" + key + "=");
     if (at == std::string::npos) return "(none)";
     const std::size_t begin = at + key.size() + 2;
@@ -60,7 +63,7 @@ TEST_F(DaemonForm, I5_ParentExitsWhenSocketAndPidFileAreReady) {
   support::ChildProcess parent = start({"-F", in("pid")}, env);
   EXPECT_EQ(exit_code(parent), 0) << output();
   // No grace from here on: launch-xenstore reads the file at once.
-  const std::string pid = read_text(in("pid"));
+  const std::string pid = support::contents(in("pid"));
   EXPECT_TRUE(connects(in("run/socket")));
   EXPECT_GE(std::chrono::steady_clock::now() - before, std::chrono::milliseconds(300));
   EXPECT_EQ(pid, reported("pid") + "\n");
@@ -107,7 +110,8 @@ TEST_F(DaemonForm, I5_SecondInstanceFailsThroughTheParentToo) {
   ASSERT_EQ(exit_code(first), 0) << output();
   support::ChildProcess second = start({"-F", in("pid")}, {}, "second");
   EXPECT_EQ(exit_code(second), 1);
-  EXPECT_THAT(read_text(in("second")), HasSubstr("pid " + std::to_string(background_pid())));
+  EXPECT_THAT(support::contents(in("second")),
+              HasSubstr("pid " + std::to_string(background_pid())));
 }
 
 TEST_F(DaemonForm, ForegroundStaysTheSameProcess) {

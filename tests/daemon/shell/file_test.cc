@@ -4,12 +4,11 @@
 
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <regex>
-#include <sstream>
 
 #include "protocol/path_glob.hh"
 #include "tests/daemon/shell/config_fixture.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::config {
 namespace {
@@ -37,10 +36,7 @@ class File : public ConfigTest {
 
   static std::string source_file(const std::string& name) {
     const char* source = std::getenv("VXS_SOURCE_DIR");
-    std::ifstream stream(std::string(source ? source : ".") + "/" + name);
-    std::ostringstream text;
-    text << stream.rdbuf();
-    return text.str();
+    return support::contents(std::string(source ? source : ".") + "/" + name);
   }
   static std::string example() { return source_file("docs/vxenstored.toml.example"); }
 };

@@ -13,6 +13,7 @@
 #include "daemon/host/process/descriptor.hh"
 #include "daemon/host/process/file_lock.hh"
 #include "tests/daemon/shell/tiny_daemon.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::testing_shell {
 namespace {
@@ -27,8 +28,8 @@ class SecondInstance : public TinyDaemonTest {
     auto all = arguments;
     all.insert(all.begin(), "-N");
     support::ChildProcess second = start(all, {{"XENSTORED_RUNDIR", in(rundir)}}, "second");
-    EXPECT_EQ(exit_code(second), 1) << read_text(in("second"));
-    return read_text(in("second"));
+    EXPECT_EQ(exit_code(second), 1) << support::contents(in("second"));
+    return support::contents(in("second"));
   }
 
   static auto names(const support::ChildProcess& holder) {
@@ -42,7 +43,7 @@ TEST_F(SecondInstance, SharingTheSocketIsToldWhoAnswersThere) {
   support::ChildProcess second = start(
       {"-N"}, {{"XENSTORED_RUNDIR", in("other")}, {"XENSTORED_PATH", in("run/socket")}}, "second");
   EXPECT_EQ(exit_code(second), 1);
-  EXPECT_THAT(read_text(in("second")), AllOf(HasSubstr("socket"), names(first)));
+  EXPECT_THAT(support::contents(in("second")), AllOf(HasSubstr("socket"), names(first)));
   EXPECT_TRUE(first.running());
 }
 
@@ -62,7 +63,7 @@ TEST_F(SecondInstance, I8_SharingThePidFileIsToldTheHolderAndLeavesItAlone) {
   support::ChildProcess first = start_ready({"-F", in("pid")});
   EXPECT_THAT(refusal({"-F", in("pid")}, "other"),
               AllOf(HasSubstr("pid file"), HasSubstr(in("pid")), names(first)));
-  EXPECT_EQ(read_text(in("pid")), std::to_string(first.pid()) + "\n");
+  EXPECT_EQ(support::contents(in("pid")), std::to_string(first.pid()) + "\n");
 }
 
 // The stock daemons do not lock theirs: a start that was rightly refused left it empty, and a
@@ -75,27 +76,27 @@ TEST_F(SecondInstance, Bug_I8_ARefusedStartLeavesAnUnlockedPidFileAsItIs) {
         start({"-N", "-F", in(file)},
               {{"XENSTORED_RUNDIR", in("other")}, {"XENSTORED_PATH", in("run/socket")}}, "second");
     EXPECT_EQ(exit_code(second), 1);
-    EXPECT_THAT(read_text(in("second")), AllOf(HasSubstr("socket"), names(first)));
+    EXPECT_THAT(support::contents(in("second")), AllOf(HasSubstr("socket"), names(first)));
   }
-  EXPECT_EQ(read_text(in("pid")), "4711\n");
+  EXPECT_EQ(support::contents(in("pid")), "4711\n");
   EXPECT_FALSE(std::filesystem::exists(in("none")));
 }
 
 TEST_F(SecondInstance, SharingNothingStarts) {
   support::ChildProcess first = start_ready({"-F", in("pid")});
   support::ChildProcess second = start({"-N"}, {{"XENSTORED_RUNDIR", in("other")}}, "second");
-  EXPECT_TRUE(
-      eventually([&] { return read_text(in("second")).find("ready") != std::string::npos; }));
+  EXPECT_TRUE(eventually(
+      [&] { return support::contents(in("second")).find("ready") != std::string::npos; }));
 }
 
 TEST_F(SecondInstance, AfterKillNineTheNextOneTakesOver) {
   support::ChildProcess first = start_ready({"-F", in("pid")});
   first.kill9();
-  EXPECT_EQ(read_text(in("pid")), std::to_string(first.pid()) + "\n");
+  EXPECT_EQ(support::contents(in("pid")), std::to_string(first.pid()) + "\n");
   support::ChildProcess second = start({"-N", "-F", in("pid")}, {}, "second");
-  ASSERT_TRUE(
-      eventually([&] { return read_text(in("second")).find("ready") != std::string::npos; }));
-  EXPECT_EQ(read_text(in("pid")), std::to_string(second.pid()) + "\n");
+  ASSERT_TRUE(eventually(
+      [&] { return support::contents(in("second")).find("ready") != std::string::npos; }));
+  EXPECT_EQ(support::contents(in("pid")), std::to_string(second.pid()) + "\n");
 }
 
 // kill(1) returns long before the killed process has given its locks and sockets back.
@@ -104,13 +105,14 @@ TEST_F(SecondInstance, RightAfterKillNineItWaitsForTheDyingOne) {
     const std::string name = "round" + std::to_string(round);
     support::ChildProcess first = start(
         {"-N", "-F", in("pid")}, {{"TINY_LINGER", "1"}, {"TINY_REPORT", in(name + ".r")}}, name);
-    ASSERT_TRUE(eventually([&] { return read_text(in(name)).find("ready") != std::string::npos; }))
-        << read_text(in(name));
+    ASSERT_TRUE(eventually([&] {
+      return support::contents(in(name)).find("ready") != std::string::npos;
+    })) << support::contents(in(name));
     first.signal(SIGKILL);  // and nobody waits for it
     support::ChildProcess second = start({"-N", "-F", in("pid")}, {}, name + "-next");
     EXPECT_TRUE(eventually([&] {
-      return read_text(in(name + "-next")).find("ready") != std::string::npos;
-    })) << read_text(in(name + "-next"));
+      return support::contents(in(name + "-next")).find("ready") != std::string::npos;
+    })) << support::contents(in(name + "-next"));
     second.kill9();
   }
 }

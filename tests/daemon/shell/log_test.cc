@@ -3,6 +3,7 @@
 #include <signal.h>
 
 #include "tests/daemon/shell/tiny_daemon.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::testing_shell {
 namespace {
@@ -25,7 +26,7 @@ TEST_F(Log, LinesQueuedAtAnOrderlyEndAreWritten) {
 TEST_F(Log, DaemonFormWritesNothingToStandardError) {
   support::ChildProcess parent = start({"-F", in("pid")});
   ASSERT_EQ(exit_code(parent), 0);
-  const int pid = std::atoi(read_text(in("pid")).c_str());
+  const int pid = std::atoi(support::contents(in("pid")).c_str());
   ASSERT_GT(pid, 0);
   ::kill(pid, SIGTERM);
   EXPECT_TRUE(eventually([&] { return ::kill(pid, 0) != 0; }));

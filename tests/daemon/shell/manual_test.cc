@@ -2,22 +2,19 @@
 #include <gmock/gmock.h>
 
 #include <cstdlib>
-#include <fstream>
 #include <regex>
 #include <set>
 #include <sstream>
 
 #include "tests/daemon/shell/config_fixture.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::config {
 namespace {
 
 std::string source_file(const std::string& name) {
   const char* source = std::getenv("VXS_SOURCE_DIR");
-  std::ifstream stream(std::string(source ? source : ".") + "/" + name);
-  std::ostringstream text;
-  text << stream.rdbuf();
-  return text.str();
+  return support::contents(std::string(source ? source : ".") + "/" + name);
 }
 
 std::set<std::string> matches(const std::string& text, const std::string& pattern) {

@@ -303,6 +303,13 @@ TEST_F(XenProbe, AutoIsOnWhereThisDomainControlsXen) {
   EXPECT_FALSE(required());
 }
 
+// The failed read threw.
+TEST_F(XenProbe, Bug_AUuidThatOpensAndCannotBeReadCountsAsNone) {
+  write("sys/type", "xen\n");
+  std::filesystem::create_directory(in("sys/uuid"));
+  EXPECT_TRUE(find_xen(config::XenMode::kAuto, files_).required);
+}
+
 TEST_F(XenProbe, OffAndOnDoNotLook) {
   write("sys/type", "xen\n");
   EXPECT_FALSE(find_xen(config::XenMode::kOff, files_).present);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -23,17 +24,10 @@ namespace vxs::testing_shell {
 
 using support::eventually;
 
-inline std::string read_text(const std::string& path) {
-  std::ifstream stream(path);
-  std::ostringstream text;
-  text << stream.rdbuf();
-  return text.str();
-}
-
 class TinyDaemonTest : public ::testing::Test {
  protected:
   [[nodiscard]] std::string in(const std::string& name) const { return dir_.path() + "/" + name; }
-  [[nodiscard]] std::string output() const { return read_text(in("output")); }
+  [[nodiscard]] std::string output() const { return support::contents(in("output")); }
 
   /// Each start gets an own output file name, so that two instances can be told apart.
   support::ChildProcess start(const std::vector<std::string>& arguments,

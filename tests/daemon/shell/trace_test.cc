@@ -6,10 +6,10 @@
 
 #include <cstdlib>
 #include <fstream>
-#include <sstream>
 
 #include "daemon/host/logging/packet_format.hh"
 #include "daemon/host/logging/trace_file.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::logging {
@@ -72,10 +72,7 @@ class Trace : public ::testing::Test {
  protected:
   [[nodiscard]] std::string in(const std::string& name) const { return dir_.path() + "/" + name; }
   [[nodiscard]] std::string content(const std::string& name) const {
-    std::ifstream stream(in(name));
-    std::ostringstream text;
-    text << stream.rdbuf();
-    return text.str();
+    return support::contents(in(name));
   }
 
   /// A READ comes from dom0, or another domain.

@@ -6,13 +6,13 @@
 #include <atomic>
 #include <cstdlib>
 #include <fstream>
-#include <iterator>
 #include <memory>
 #include <random>
 #include <string>
 #include <thread>
 
 #include "tests/daemon/supervisor/supervised.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::supervisor_test {
 namespace {
@@ -91,8 +91,8 @@ TEST(Supervisor, LosesNoConnectionWhenTheDaemonIsKilledAtRandomInstants) {
 }
 
 std::size_t mappings_of(pid_t pid) {
-  std::ifstream stream("/proc/" + std::to_string(pid) + "/maps");
-  return static_cast<std::size_t>(std::count(std::istreambuf_iterator<char>(stream), {}, '\n'));
+  const std::string maps = support::contents("/proc/" + std::to_string(pid) + "/maps");
+  return static_cast<std::size_t>(std::count(maps.begin(), maps.end(), '\n'));
 }
 
 std::size_t resident_kib(pid_t pid) {

@@ -22,6 +22,7 @@
 
 #include "daemon/host/process/signals.hh"
 #include "tests/crash/kept/crash_points.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::supervisor_test {
 namespace {
@@ -38,12 +39,7 @@ std::string build_dir() { return env("VXS_BUILD_DIR"); }
 
 std::string supervisor_program() { return build_dir() + "/daemon/vxenstored-supervise"; }
 
-std::string contents(const std::string& file) {
-  std::ifstream stream(file, std::ios::binary);
-  std::ostringstream text;
-  text << stream.rdbuf();
-  return text.str();
-}
+using support::contents;
 
 std::vector<pid_t> children_of(pid_t pid) {
   std::vector<pid_t> result;

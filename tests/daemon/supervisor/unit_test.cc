@@ -12,6 +12,7 @@
 
 #include "daemon/supervisor/service_manager.hh"
 #include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 #include "tests/support/temp_dir.hh"
 
@@ -38,8 +39,7 @@ Analysis analyze(std::vector<std::string> arguments) {
   command.output = dir.path() + "/output";
   support::ChildProcess process(command);
   const auto status = process.wait(support::kPatience);
-  std::ifstream said(command.output);
-  return {.passed = status == 0, .output = {std::istreambuf_iterator<char>(said), {}}};
+  return {.passed = status == 0, .output = support::contents(command.output)};
 }
 
 class Unit : public ::testing::Test {

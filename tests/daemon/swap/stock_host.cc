@@ -3,11 +3,9 @@
 #include <csignal>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
-#include <sstream>
 #include <thread>
 
+#include "tests/support/contents.hh"
 #include "tests/support/patience.hh"
 
 namespace vxs::test {
@@ -43,11 +41,7 @@ std::vector<pid_t> StockHost::processes() const {
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
     const std::string pid = entry.path().filename().string();
     if (pid.find_first_not_of("0123456789") != std::string::npos) continue;
-    // It may end meanwhile, and an iterator over the file would throw then.
-    std::ifstream file(entry.path() / "cmdline");
-    std::ostringstream command;
-    command << file.rdbuf();
-    if (command.str().find(dir_.path() + "/") != std::string::npos) {
+    if (support::contents(entry.path() / "cmdline").find(dir_.path() + "/") != std::string::npos) {
       found.push_back(static_cast<pid_t>(std::stol(pid)));
     }
   }
@@ -80,9 +74,6 @@ std::string StockHost::live_update(FrameClient& client, const std::string& binar
   }
 }
 
-std::string StockHost::output() const {
-  std::ifstream file(dir_.path() + "/output");
-  return {std::istreambuf_iterator<char>(file), {}};
-}
+std::string StockHost::output() const { return support::contents(dir_.path() + "/output"); }
 
 }  // namespace vxs::test

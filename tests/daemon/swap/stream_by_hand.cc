@@ -7,9 +7,9 @@
 #include <csignal>
 #include <cstdio>
 #include <fstream>
-#include <iterator>
 
 #include "tests/daemon/swap/stock_host.hh"
+#include "tests/support/contents.hh"
 #include "tests/support/fakexen_library.hh"
 #include "tests/support/patience.hh"
 
@@ -38,10 +38,7 @@ void StreamByHand::TearDown() {
   if (HasFailure()) std::printf("the daemon said:\n%s\n", output().c_str());
 }
 
-std::string StreamByHand::output() const {
-  std::ifstream file(dir_.path() + "/output");
-  return {std::istreambuf_iterator<char>(file), {}};
-}
+std::string StreamByHand::output() const { return support::contents(dir_.path() + "/output"); }
 
 bool StreamByHand::says(std::string_view text) const {
   return support::eventually([&] { return output().find(text) != std::string::npos; });

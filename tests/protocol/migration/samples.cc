@@ -7,10 +7,10 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
-#include <iterator>
 
 #include "protocol/escape.hh"
 #include "tests/protocol/bytes.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::protocol::migration::test {
 namespace {
@@ -139,7 +139,7 @@ std::string golden_bytes(const std::string& name) {
   const std::filesystem::path file = golden_path(name);
   std::ifstream in(file, std::ios::binary);
   EXPECT_TRUE(in) << file;
-  if (file.extension() != ".hex") return {std::istreambuf_iterator<char>(in), {}};
+  if (file.extension() != ".hex") return support::contents(file);
   std::string bytes;
   for (std::string line; std::getline(in, line);) {
     line.resize(std::min(line.find('#'), line.size()));

@@ -6,22 +6,17 @@
 #include <array>
 #include <cstdio>
 #include <filesystem>
-#include <fstream>
 #include <memory>
-#include <sstream>
 #include <stdexcept>
 #include <utility>
 
+#include "tests/support/contents.hh"
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::history_test {
 namespace {
 
-std::string contents(const std::string& path) {
-  std::ostringstream text;
-  text << std::ifstream(path, std::ios::binary).rdbuf();
-  return std::move(text).str();
-}
+using support::contents;
 
 void use_libgit2() {
   [[maybe_unused]] static const int kLibrary = git_libgit2_init();  // until the process ends

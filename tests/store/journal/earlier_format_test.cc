@@ -1,9 +1,8 @@
 // What a vxenstored of journal format 2 wrote, byte by byte: format-2.segment.
 #include <cstdlib>
-#include <fstream>
-#include <iterator>
 
 #include "tests/store/journal/recovery_fixture.hh"
+#include "tests/support/contents.hh"
 
 namespace vxs::store::test {
 namespace {
@@ -11,9 +10,8 @@ namespace {
 class EarlierFormat : public RecoveryTest {
  protected:
   EarlierFormat() {
-    std::ifstream file(std::string(std::getenv("VXS_SOURCE_DIR")) +
-                       "/tests/store/journal/format-2.segment");
-    env.put_file(first_, {std::istreambuf_iterator<char>(file), {}});
+    env.put_file(first_, support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) +
+                                           "/tests/store/journal/format-2.segment"));
   }
 
   [[nodiscard]] std::uint32_t version_of(const std::string& segment) const {
