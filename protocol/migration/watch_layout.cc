@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "protocol/migration/layout.hh"
 #include "protocol/path.hh"
 
 namespace vxs::protocol::migration {

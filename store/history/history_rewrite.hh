@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "store/history/commit_object.hh"
 #include "store/history/redacted_tree.hh"
 #include "store/history/redaction.hh"
 #include "store/history/stretch_finder.hh"

@@ -87,6 +87,9 @@ set(VXS_SELDOM_CODE_OPTIONS ${VXS_PRODUCT_CODE_OPTIONS}
 set(CMAKE_PCH_WARN_INVALID OFF)  # a build with flags of its own parses for itself
 # libstdc++ silences false warnings about its strings by pragmas, which g++ forgets in a precompiled header.
 target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow>)
+if(NOT VXS_UNITY)  # this one shows only in single files
+  target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overread>)
+endif()
 file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/pch/empty.cc CONTENT "")
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")  # CMake's options name the header too, by a path that ccache hashes
   set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)

@@ -10,7 +10,7 @@
 #include "store/history_reader/check.hh"
 #include "store/history_reader/fold.hh"
 #include "store/history_reader/main_line.hh"
-#include "tests/store/history/history_fixture.hh"
+#include "tests/store/history/history_share_fixture.hh"
 #include "tests/support/cpu_time.hh"
 
 namespace vxs::history_test {
