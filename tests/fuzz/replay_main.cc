@@ -5,14 +5,14 @@
 #include <string>
 #include <vector>
 
+#include "store/read_text.hh"
 #include "tests/fuzz/check.hh"
-#include "tests/support/contents.hh"
 
 namespace {
 
 void run_file(const std::filesystem::path& file) {
-  const std::string input = vxs::support::contents(file);
   std::fprintf(stderr, "%s\n", file.filename().c_str());  // the last one named is the one that died
+  const std::string input = vxs::store::read_text(file).value();  // throws if it cannot be read
   LLVMFuzzerTestOneInput(reinterpret_cast<const unsigned char*>(input.data()), input.size());
 }
 

@@ -15,7 +15,6 @@
 #include "tests/support/temp_dir.hh"
 
 namespace vxs::test {
-namespace {}  // namespace
 
 std::string vxs_binary() {
   const std::string path = support::required_env("VXS_BUILD_DIR") + "/tools/vxs";

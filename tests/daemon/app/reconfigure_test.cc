@@ -46,6 +46,7 @@ class Reconfigure : public QuotaTest {
                          .history = nullptr},
                         read(text));
   }
+
   support::TempDir dir_{"/dev/shm"};
   Config config_ = read("");
   logging::TraceFile trace_{dir_.path()};
