@@ -1,5 +1,5 @@
-// Reads a file that is not the store's own: of /proc, of the configuration, of another program.
-// The store's files are read through Env, so that tests can make them fail.
+// read_text() reads a whole file of /proc, of the configuration, or of another program.
+// The daemon reads its state through Env instead, so that tests can make those reads fail.
 #pragma once
 
 #include <array>

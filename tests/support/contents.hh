@@ -1,4 +1,4 @@
-// What is in a file.
+// Tests read whole files with contents().
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace vxs::support {
 
-// Empty if the file is not there, or cannot be read.
+// The result is empty if the file is missing or cannot be read.
 inline std::string contents(const std::string& path) { return store::read_text(path).value_or(""); }
 
 }  // namespace vxs::support

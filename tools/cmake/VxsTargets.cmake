@@ -87,7 +87,7 @@ set(VXS_SELDOM_CODE_OPTIONS ${VXS_PRODUCT_CODE_OPTIONS}
 set(CMAKE_PCH_WARN_INVALID OFF)  # a build with flags of its own parses for itself
 # libstdc++ silences false warnings about its strings by pragmas, which g++ forgets in a precompiled header.
 target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow>)
-if(NOT VXS_UNITY)  # this one shows only in single files
+if(NOT VXS_UNITY)  # g++ gives this false warning only when it compiles single files
   target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overread>)
 endif()
 file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/pch/empty.cc CONTENT "")
