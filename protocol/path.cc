@@ -1,5 +1,6 @@
 #include "protocol/path.hh"
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <cstdint>
@@ -96,6 +97,15 @@ std::string_view parent_path(std::string_view canonical) noexcept {
   if (slash == std::string_view::npos) return is_special(canonical) ? "/" : std::string_view{};
   if (slash != 0) return canonical.substr(0, slash);
   return canonical.size() == 1 ? std::string_view{} : canonical.substr(0, 1);
+}
+
+std::string_view common_ancestor(std::string_view a, std::string_view b) noexcept {
+  const auto [in_a, in_b] = std::mismatch(a.begin(), a.end(), b.begin(), b.end());
+  const std::string_view prefix = a.substr(0, static_cast<std::size_t>(in_a - a.begin()));
+  if ((in_a == a.end() || *in_a == '/') && (in_b == b.end() || *in_b == '/')) return prefix;
+  const std::size_t slash = prefix.rfind('/');
+  if (slash == std::string_view::npos) return {};
+  return prefix.substr(0, std::max<std::size_t>(slash, 1));
 }
 
 std::string_view base_name(std::string_view canonical) noexcept {

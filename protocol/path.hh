@@ -69,6 +69,11 @@ void append_domain_path(DomId domid, std::string& out);
 /// "/" has no parent: the result is empty.
 [[nodiscard]] std::string_view parent_path(std::string_view canonical) noexcept;
 
+/// The deepest path that is, or is an ancestor of, both `a` and `b`: ("/a/b/c", "/a/bc") -> "/a".
+/// Also accepts two relative paths; the result is empty if they share no component. The view points
+/// into `a`.
+[[nodiscard]] std::string_view common_ancestor(std::string_view a, std::string_view b) noexcept;
+
 /// The last component: "/a/b" -> "b", "@name" -> "@name", "/" -> "".
 [[nodiscard]] std::string_view base_name(std::string_view canonical) noexcept;
 

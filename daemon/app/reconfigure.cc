@@ -195,7 +195,7 @@ std::vector<Setting> settings() {
       at_run_time("trace.control", &Config::trace_control, take_trace_control),
       simply_set("timeout.watch-event", &Config::watch_event_timeout,
                  [](Daemon daemon, std::chrono::microseconds timeout) {
-                   daemon.server.delivery().set_watch_event_us(timeout.count());
+                   daemon.server.delivery().backpressure().set_watch_event_us(timeout.count());
                  }),
       simply_set("timeout.update", &Config::update_timeout,
                  [](Daemon daemon, std::chrono::seconds patience) {

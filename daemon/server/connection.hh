@@ -44,6 +44,9 @@ enum Feature : std::uint32_t {
 inline constexpr std::uint32_t kSocketFeatures = 14;
 inline constexpr std::uint32_t kOfferedFeatures = 15;
 
+/// The most unsent output that a client's own requests may cause: Connection::is_backed_up().
+inline constexpr std::size_t kMaxUnsent = 256 * 1024;
+
 /// The kinds of path that a request accepts.
 enum class Names : std::uint8_t {
   kOrdinary,    ///< "@name" is EINVAL
@@ -158,6 +161,11 @@ class Connection {
     return !pending && is_open() && wait_ == Wait::kNothing && !reporting &&
            (account == nullptr || account->blocked() == 0);
   }
+  /// Whether the transport should stop reading requests until output has drained. Events caused by
+  /// other clients do not count here, or a flood would block the watcher's own requests.
+  [[nodiscard]] bool is_backed_up() const noexcept {
+    return outbox.unsent() >= kMaxUnsent + outbox.foreign_event_bytes() || throttled_by != 0;
+  }
   /// Whether the guest may reset its ring now (A20). Each reset makes a record, so a guest that has
   /// used up its share of the journal has to wait.
   [[nodiscard]] bool may_reset() const noexcept {
@@ -207,17 +215,8 @@ class Connection {
     std::uint64_t record_bytes = 0;  ///< not 0: waits until the journal has room for them
   };
   Held held{};
-  /// On the list of connections with unread events that may expire or hold guests up (D15, G5).
-  bool expiring = false;
-  /// The client left too many events unread, and one more was queued for each of its watches, from
-  /// this position of the output on. Until the first of them leaves, no other event is needed,
-  /// because a client that hears of a change reads anew.
-  std::optional<std::uint64_t> summary{};
-  [[nodiscard]] bool has_summary() const noexcept {
-    return summary && outbox.position() <= *summary && *summary < outbox.end();
-  }
-  /// The guest left an event unread for a second. No guest waits for it until it has read all.
-  bool stuck = false;
+  /// dom0 clients only: the number of congested watchers that the next request waits for.
+  unsigned throttled_by = 0;
   /// Privileged clients only: how many transactions in a row failed with EAGAIN, and what the last
   /// of them had read.
   unsigned losses = 0;

@@ -76,8 +76,23 @@ Control::Control(Server& server) {
     line("conflicts", counters.conflicts);
     line("events", server.delivery().events());
     line("refused-writes", server.log().refused());
-    line("expired-events", server.delivery().expired_events());
     line("delayed-writes", server.admission().delayed_writes());
+    const EventLosses& losses = server.delivery().backpressure().losses();
+    line("expired-events", losses.expired);
+    line("dropped-events", losses.dropped);
+    line("coalesced-events", losses.coalesced);
+    line("missed-events", losses.missed.count);
+    if (losses.missed.count != 0) {
+      line("missed-events-time-us", losses.missed.time_us);
+      line("missed-events-domid", losses.missed.domid);
+      line("missed-events-watcher", losses.missed.watcher);
+    }
+    line("event-floods", losses.floods.count);
+    if (losses.floods.count != 0) {
+      line("event-flood-time-us", losses.floods.time_us);
+      line("event-flood-domid", losses.floods.domid);
+      line("event-flood-watcher", losses.floods.watcher);
+    }
   });
 }
 

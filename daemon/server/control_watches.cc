@@ -22,12 +22,12 @@ constexpr std::size_t kTokenBytes = 64;
 std::string line_of(const Connection& watcher, const store::Watch& watch, bool is_below) {
   const auto& counts = watcher.outbox.event_counts();
   const auto& peer = watcher.peer();
-  return fmt::format("{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\n", watch.connection,
+  return fmt::format("{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\n", watch.connection,
                      peer.caller.domid, peer.pid, counts.sent, counts.merged, counts.dropped,
                      watcher.outbox.unsent_events(), is_below ? "below" : "here",
                      std::string_view(watch.path).substr(0, kPathBytes),
                      protocol::escaped(std::string_view(watch.token).substr(0, kTokenBytes)),
-                     protocol::escaped(peer.command));
+                     protocol::escaped(peer.command), counts.coalesced);
 }
 
 }  // namespace

@@ -9,7 +9,7 @@ namespace vxs::daemon {
 /// number on, as many as fit a reply; "more <number>" says where to go on. Each watch is a line
 /// with escaped fields, separated by tabs: connection, domid, pid (0: a ring), events sent, merged
 /// and dropped of that connection, events that it has not read, "here" or "below", path, token,
-/// command. Errors: kInval.
+/// command, events coalesced. Errors: kInval.
 [[nodiscard]] ControlResult control_vxs_watches(Server& server, ControlArgs args);
 
 }  // namespace vxs::daemon

@@ -29,20 +29,19 @@ Delivery::Delivery(const Watches::Connections& connections, Watches& watches,
       log_(log),
       clock_(clock),
       observer_(observer),
-      max_event_bytes_(max_event_bytes),
-      watch_event_us_(watch_event_us) {}
+      backpressure_(
+          connections, clock, observer, [this](Connection& woken) { mark_dirty(woken); },
+          max_event_bytes, watch_event_us) {}
 
-void Delivery::begin_cause(const Connection& causer) {
-  cause_ = std::make_shared<RequestInFlight>(causer.account);
-  causer_ = &causer;
+void Delivery::begin_request(Connection& client) {
+  requester_ = &client;
+  if (client.account) cause_ = std::make_shared<RequestInFlight>(client.account);
 }
 
-void Delivery::end_cause() noexcept {
-  causer_ = nullptr;
+void Delivery::end_request() noexcept {
+  requester_ = nullptr;
   cause_.reset();
 }
-
-const Connection* Delivery::causer() const noexcept { return causer_; }
 
 // --- replies -----------------------------------------------------------------
 
@@ -74,7 +73,7 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
                                         .req_id = request.req_id,
                                         .tx_id = request.tx_id,
                                         .len = static_cast<std::uint32_t>(payload.size())},
-                                 payload, required, causer_ == &connection ? cause_ : Cause{});
+                                 payload, required, requester_ == &connection ? cause_ : Cause{});
   mark_waiting(connection, required);
   mark_dirty(connection);
   if (connection.outbox.overflowed()) overflow(connection);
@@ -85,16 +84,12 @@ void Delivery::complete(Connection& connection, const Header& request, const Rep
   answer({.connection = connection, .header = request, .payload = {}}, reply);
 }
 
-void Delivery::warn(Repeated kind, std::string_view sentence) {
-  const auto line = limiter_.line(static_cast<std::uint64_t>(kind),
-                                  logging::RateLimiter::at(clock_.monotonic_us()), sentence);
-  if (line) observer_.warn(*line);
-}
-
 void Delivery::overflow(Connection& connection) {
   if (!connection.is_open()) return;
-  warn(Repeated::kNoMemory, fmt::format("ending {}: no memory for the {} bytes it was to be sent",
-                                        connection.describe(), connection.outbox.unsent()));
+  const auto line = limiter_.line(0, logging::RateLimiter::at(clock_.monotonic_us()),
+                                  fmt::format("closing {}: out of memory with {} bytes unsent",
+                                              connection.describe(), connection.outbox.unsent()));
+  if (line) observer_.warn(*line);
   connection.close();
 }
 
@@ -108,6 +103,7 @@ void Delivery::mark_waiting(Connection& connection, Seq required) {
 
 void Delivery::release() {
   const Seq released = log_.released();
+  while (!gated_.empty() && gated_.front().behind <= released) gated_.pop_front();
   std::erase_if(waiting_, [&](Connection* connection) {
     connection->outbox.release(released);
     if (connection->pending <= released) connection->pending = 0;
@@ -120,6 +116,7 @@ void Delivery::release() {
 Seq Delivery::delivered_seq() const noexcept {
   Seq released = log_.released();
   for (const auto& rest : unreported_) released = std::min(released, rest.seq - 1);
+  for (const auto& gated : gated_) released = std::min(released, gated.seq - 1);
   return released;
 }
 
@@ -148,7 +145,7 @@ void Delivery::take_dirty_rings(std::vector<Connection*>& out) {
 void Delivery::drop_output(Connection& connection) {
   connection.pending = 0;
   connection.outbox.clear();
-  connection.summary.reset();
+  backpressure_.forget(connection);
   if (connection.waiting) {
     connection.waiting = false;
     std::erase(waiting_, &connection);
@@ -157,9 +154,10 @@ void Delivery::drop_output(Connection& connection) {
 }
 
 void Delivery::forget(Connection& connection) {
+  backpressure_.forget(connection);
   std::erase(dirty_list(connection), &connection);
   std::erase(waiting_, &connection);
-  std::erase(expiring_, &connection);
+  if (requester_ == &connection) requester_ = nullptr;
 }
 
 }  // namespace vxs::daemon

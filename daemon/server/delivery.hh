@@ -1,6 +1,6 @@
 // Puts replies and watch events into outboxes, lets them leave when their records are safe, and
-// tells the transport which connections have something to send. It also deals with clients that do
-// not read their events (conformance D14 to D16, G5, G6).
+// tells the transport which connections have something to send. Backpressure handles the
+// clients that do not keep up with their events.
 //
 // It changes neither the state nor the journal. Only the main thread uses it.
 #pragma once
@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "daemon/server/backpressure.hh"
 #include "daemon/server/domains.hh"
 #include "daemon/server/record_log.hh"
 #include "daemon/server/request.hh"
@@ -27,12 +28,12 @@ class Delivery {
            const transactions::Head& head, const RecordLog& log, Clock& clock, Observer& observer,
            std::size_t max_event_bytes, std::int64_t watch_event_us);
 
-  /// The replies and events from now on come from a request of the guest `causer`, which waits
-  /// until they are read (G5). Call end_cause() when the request is carried out.
-  void begin_cause(const Connection& causer);
-  void end_cause() noexcept;
-  /// nullptr: no guest's request is being carried out.
-  [[nodiscard]] const Connection* causer() const noexcept;
+  /// Attributes the following replies and events to a request from `client`, until end_request(). A
+  /// guest's request stays outstanding until they have been sent (G5).
+  void begin_request(Connection& client);
+  void end_request() noexcept;
+  /// The guest whose request is being executed, or nullptr.
+  [[nodiscard]] const Connection* causer() const noexcept { return cause_ ? requester_ : nullptr; }
 
   // --- replies ---------------------------------------------------------------
   /// Queues the reply to a request. If the reply waits for the journal, the connection's next
@@ -49,17 +50,20 @@ class Delivery {
   }
 
   // --- events (delivery_events.cc) -------------------------------------------
-  /// Queues an event that may leave when the record `required` is safe. Drops it if it does not fit
-  /// a message (B9), or if the same event is queued already (D14).
+  /// Queues an event that may be sent once record `required` is durable. `path` is in the form that
+  /// the watcher sees (D3).
   void send_event(Connection& watcher, const store::Watch& watch, std::string_view path,
-                  Seq required);
+                  Seq required, EventSource source = kHostSource);
+  /// The source of the events that a commit with this origin fires.
+  [[nodiscard]] EventSource source_of(const store::Origin& origin) const noexcept;
   /// Call it before `changes` are applied to the head: notes the paths for fire(). `branch`: their
   /// transaction, or nullptr. Returns the present tree if fire() needs it.
   [[nodiscard]] std::optional<store::Tree> find_events(std::span<const store::Change> changes,
                                                        const transactions::Branch* branch);
-  /// Queues the events of find_events(), after the commit `seq`. Of a guest's transaction it queues
-  /// only as many as one pass may take: ask left_events() then.
-  void fire(Seq seq, const std::optional<store::Tree>& before, bool of_transaction);
+  /// Queues the events of find_events(), after `commit` was applied. Of a guest's transaction it
+  /// queues only as many as one pass may take: ask left_events() then.
+  void fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before,
+            bool of_transaction);
   /// The last fire() left events for later passes: call report_later().
   [[nodiscard]] bool left_events() const noexcept {
     return !unreported_.empty() && !unreported_.back().branch;
@@ -75,11 +79,9 @@ class Delivery {
   void finish_events() {
     while (has_unreported()) report_more();
   }
-  /// Call it several times a second: drops old events, and finds rings that are stuck (D15, G5).
-  void look_at_unread_events();
-  void set_watch_event_us(std::int64_t timeout) noexcept { watch_event_us_ = timeout; }
+  /// The number of events queued since the process started.
   [[nodiscard]] std::uint64_t events() const noexcept { return events_; }
-  [[nodiscard]] std::uint64_t expired_events() const noexcept { return expired_events_; }
+  [[nodiscard]] Backpressure& backpressure() noexcept { return backpressure_; }
 
   // --- the end of a pass -----------------------------------------------------
   /// Lets the output leave that waited for records up to RecordLog::released().
@@ -102,6 +104,7 @@ class Delivery {
   /// limited number.
   struct Unreported {
     Seq seq;
+    EventSource source;
     std::vector<transactions::Fired> fired;
     store::Tree before;
     store::Tree after;
@@ -112,10 +115,13 @@ class Delivery {
     protocol::Header end{};                          ///< of the END request
     Cause cause{};
   };
-  /// Warnings that clients can cause again and again. The log gets one of a kind in ten seconds.
-  enum class Repeated : std::uint8_t { kNoMemory, kUnread };
+  /// The events of record `seq` are all queued, but possibly behind output that waits for record
+  /// `behind`. Until then they would not survive a crash.
+  struct Gated {
+    Seq seq;
+    Seq behind;
+  };
 
-  void warn(Repeated kind, std::string_view sentence);
   /// The transport looks at the connection at the end of the pass (take_dirty()).
   void mark_dirty(Connection& connection);
   /// Ends a connection for whose output there is no memory.
@@ -123,14 +129,6 @@ class Delivery {
   [[nodiscard]] std::vector<Connection*>& dirty_list(const Connection& connection) noexcept;
   /// Notes that the connection's output may depend on `required`.
   void mark_waiting(Connection& connection, Seq required);
-  void queue_event(Connection& connection, std::string_view token, std::string_view path,
-                   Outbox::EventTerms terms);
-  /// Whether the connection would have too many unread events with one more of `bytes`.
-  [[nodiscard]] bool leaves_too_much(const Connection& connection, std::size_t bytes,
-                                     bool by_others) const;
-  /// Queues an event with its own path for each watch of the connection: Connection::summary.
-  void add_summary(Connection& connection, Seq required);
-  void drop_old_events(Connection& connection, std::int64_t until_us);
 
   const Watches::Connections& connections_;
   Watches& watches_;
@@ -139,20 +137,17 @@ class Delivery {
   const RecordLog& log_;
   Clock& clock_;
   Observer& observer_;
-  const std::size_t max_event_bytes_;
-  std::int64_t watch_event_us_;
+  Backpressure backpressure_;
   bool long_directories_ = false;
   std::vector<Connection*> dirty_;          ///< sockets with something to send
   std::vector<Connection*> dirty_rings_;    ///< rings with something to send
   std::vector<Connection*> waiting_;        ///< Connection::waiting
-  std::vector<Connection*> expiring_;       ///< Connection::expiring
   std::vector<transactions::Fired> fired_;  ///< from find_events() to fire()
   std::deque<Unreported> unreported_;
-  /// While a guest's request is carried out: the request, and its connection.
-  Cause cause_;
-  const Connection* causer_ = nullptr;
+  std::deque<Gated> gated_;
+  Connection* requester_ = nullptr;  ///< the client whose request is being executed
+  Cause cause_;                      ///< that request, if the client is a guest
   std::uint64_t events_ = 0;
-  std::uint64_t expired_events_ = 0;  ///< D15
   logging::RateLimiter limiter_;
 };
 

@@ -2,43 +2,70 @@
 
 #include <algorithm>
 #include <cassert>
-#include <vector>
+#include <iterator>
+#include <tuple>
 
 #include "daemon/server/observer.hh"
+#include "protocol/path.hh"
 
 namespace vxs::daemon {
 
 using logging::TraceDirection;
 using logging::TraceSwitch;
 
-void Outbox::mark(Seq required) {
-  if (marks_.empty() ? required == 0 : marks_.back().required == required) return;
-  marks_.push_back(Mark{.begin = end_, .required = required});
+namespace {
+
+constexpr auto kEventType = static_cast<std::uint32_t>(protocol::MessageType::kWatchEvent);
+
+protocol::Header event_header(std::size_t payload_size) {
+  return {
+      .type = kEventType, .req_id = 0, .tx_id = 0, .len = static_cast<std::uint32_t>(payload_size)};
 }
 
+std::string event_payload(std::string_view path, std::string_view token) {
+  std::string payload;
+  payload.reserve(path.size() + token.size() + 2);
+  payload.append(path).push_back('\0');
+  payload.append(token).push_back('\0');
+  return payload;
+}
+
+/// Splits an event's payload into the path and the rest, which begins with the path's NUL.
+std::pair<std::string_view, std::string_view> split_event(std::string_view payload) {
+  const std::size_t nul = std::min(payload.find('\0'), payload.size());
+  return {payload.substr(0, nul), payload.substr(nul)};
+}
+
+std::uint32_t message_size(std::string_view payload) {
+  return static_cast<std::uint32_t>(protocol::kHeaderSize + payload.size());
+}
+
+}  // namespace
+
 Outbox::~Outbox() {
-  for (const auto& message : messages_) forget(message);
+  for (auto& message : messages_) untrack(message);
 }
 
 void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us) {
   bytes_ = &bytes;
   frame_ = sent_ = bytes_->begin();
   end_ = bytes_->end();
+  response_end_ = 0;
   for (std::uint64_t at = sent_; at < end_;) {
     const auto frame = protocol::decode_own_frame(bytes_->view(at, end_));
-    if (frame.status != protocol::DecodeStatus::kFrame) break;  // it was written whole
+    if (frame.status != protocol::DecodeStatus::kFrame) break;  // damaged by a crashing process
     at += frame.consumed;
     if (at <= sent) continue;
-    const bool event =
-        frame.header.type == static_cast<std::uint32_t>(protocol::MessageType::kWatchEvent);
+    const bool event = frame.header.type == kEventType;
     if (!event && !account_) continue;
-    queue({.end = at,
-           .size = frame.payload.size(),
-           .event = event,
-           .by_others = event,
-           .queued_us = now_us,
-           .cause = {}});
-    if (event && !frame.payload.starts_with('@')) queued_events_.emplace(frame.payload);
+    // The stream does not store an event's source or watch, so these events are never coalesced.
+    Message message{.end = at,
+                    .size = message_size(frame.payload),
+                    .event = event,
+                    .first = {.time_us = now_us}};
+    if (event && !protocol::is_special(frame.payload))
+      add_to_index(message, std::string(frame.payload));
+    track(std::move(message));
   }
   discard(sent - sent_);
 }
@@ -48,30 +75,92 @@ void Outbox::detach() noexcept {
   bytes_ = nullptr;
 }
 
-void Outbox::queue(const Message& message) {
-  messages_.push_back(message);
-  const std::size_t bytes = message.size + protocol::kHeaderSize;
-  if (message.event) {
-    ++events_;
-    event_bytes_ += bytes;
+// --- accounting ------------------------------------------------------------------
+
+void Outbox::track(Message message) {
+  const Message& added = messages_.emplace_back(std::move(message));
+  if (added.event) ++events_;
+  if (added.coalescible && added.source == kHostSource) {
+    host_bytes_ += added.size;
+  } else if (added.coalescible) {
+    guest_bytes_ += added.size;
+    bytes_by_guest_[added.source] += added.size;
   }
-  if (message.by_others) bytes_by_others_ += bytes;
-  if (account_) account_->add_queued(static_cast<std::int64_t>(bytes));
+  count_bytes(added, added.size);
 }
 
-void Outbox::forget(const Message& message) {
-  const std::size_t bytes = message.size + protocol::kHeaderSize;
-  if (message.by_others) bytes_by_others_ -= bytes;
-  if (message.event) {
-    --events_;
-    event_bytes_ -= bytes;
-    if (!queued_events_.empty()) {
-      assert(bytes_ != nullptr);
-      const auto text = queued_events_.find(bytes_->view(message.end - message.size, message.end));
-      if (text != queued_events_.end()) queued_events_.erase(text);
-    }
+void Outbox::untrack(Message& message) {
+  if (message.event) --events_;
+  settle(message);
+  remove_from_index(message);
+  count_bytes(message, -std::int64_t{message.size});
+}
+
+void Outbox::count_bytes(const Message& message, std::int64_t bytes) {
+  if (message.event) event_bytes_ += static_cast<std::size_t>(bytes);
+  if (message.event && !message.own) foreign_bytes_ += static_cast<std::size_t>(bytes);
+  if (account_) account_->add_queued(bytes);
+}
+
+void Outbox::settle(Message& message) {
+  if (!message.coalescible) return;
+  message.coalescible = false;
+  if (message.source == kHostSource) {
+    host_bytes_ -= message.size;
+    return;
   }
-  if (account_) account_->add_queued(-static_cast<std::int64_t>(bytes));
+  guest_bytes_ -= message.size;
+  const auto guest = bytes_by_guest_.find(message.source);
+  guest->second -= message.size;
+  if (guest->second == 0) bytes_by_guest_.erase(guest);
+}
+
+void Outbox::add_to_index(Message& message, std::string payload) {
+  const auto [entry, added] =
+      merge_index_.try_emplace({message.source, std::move(payload)}, message.first);
+  message.entry = entry;
+  message.indexed = added;
+}
+
+void Outbox::remove_from_index(Message& message) {
+  if (!message.indexed) return;
+  message.first = message.entry->second;
+  merge_index_.erase(message.entry);
+  message.indexed = false;
+}
+
+std::size_t Outbox::coalescible_bytes(EventSource source) const noexcept {
+  if (source == kHostSource) return host_bytes_;
+  const auto guest = bytes_by_guest_.find(source);
+  return guest == bytes_by_guest_.end() ? 0 : guest->second;
+}
+
+std::vector<EventSource> Outbox::guest_sources() const {
+  std::vector<EventSource> sources;
+  for (const auto& [source, bytes] : bytes_by_guest_) sources.push_back(source);
+  std::ranges::stable_sort(sources, std::greater<>(),
+                           [this](EventSource source) { return coalescible_bytes(source); });
+  return sources;
+}
+
+std::size_t Outbox::charged_bytes() const noexcept {
+  std::size_t bytes = 0;
+  for (const auto& message : messages_) bytes += message.size;
+  return bytes;
+}
+
+std::optional<std::int64_t> Outbox::oldest_event_us() const noexcept {
+  for (const auto& message : messages_) {
+    if (message.event) return message.first.time_us;
+  }
+  return std::nullopt;
+}
+
+// --- appending -------------------------------------------------------------------
+
+void Outbox::mark(Seq required) {
+  if (marks_.empty() ? required == 0 : marks_.back().required == required) return;
+  marks_.push_back(Mark{.begin = end_, .required = required});
 }
 
 bool Outbox::append(const protocol::Header& header, std::string_view payload) {
@@ -90,45 +179,196 @@ void Outbox::append_reply(const protocol::Header& header, std::string_view paylo
   mark(required);
   if (!append(header, payload)) return;
   if (!account_ && !cause) return;
-  queue({.end = end_,
-         .size = payload.size(),
-         .event = false,
-         .by_others = false,
-         .queued_us = 0,
-         .cause = std::move(cause)});
+  track({.end = end_, .size = message_size(payload), .cause = std::move(cause)});
 }
 
-bool Outbox::append_event(std::string_view path, std::string_view token, const EventTerms& terms) {
-  if (bytes_ == nullptr) return false;
-  std::string payload;
-  payload.reserve(path.size() + token.size() + 2);
-  payload.append(path).push_back('\0');
-  payload.append(token).push_back('\0');
-  // One that may leave must not be merged into one that waits: if the process ends first, the next
-  // one does not fire it again.
-  const bool outlives = terms.required == 0 && !marks_.empty();
-  if (terms.merge && !outlives && queued_events_.contains(payload)) {
-    ++counts_.merged;
-    return false;
-  }
+// An event whose record is durable must not merge into one that waits for the journal. A crash
+// would lose the waiting event, and the next process would not fire the durable one again.
+bool Outbox::may_merge(const EventOptions& options) const noexcept {
+  return options.merge && (options.required != 0 || marks_.empty());
+}
 
-  mark(terms.required);
-  const bool fits = append(
-      protocol::Header{.type = static_cast<std::uint32_t>(protocol::MessageType::kWatchEvent),
-                       .req_id = 0,
-                       .tx_id = 0,
-                       .len = static_cast<std::uint32_t>(payload.size())},
-      payload);
-  if (!fits) return false;
-  queue({.end = end_,
-         .size = payload.size(),
-         .event = true,
-         .by_others = terms.by_others,
-         .queued_us = terms.queued_us,
-         .cause = terms.cause});
-  if (terms.merge) queued_events_.insert(std::move(payload));
+bool Outbox::merge_event(std::string_view path, std::string_view token,
+                         const EventOptions& options) {
+  if (!may_merge(options) || merge_index_.empty()) return false;
+  const auto entry = merge_index_.find({options.source, event_payload(path, token)});
+  if (entry == merge_index_.end()) return false;
+  entry->second.merge({options.queued_us, options.watch_path_size});
+  ++counts_.merged;
   return true;
 }
+
+bool Outbox::append_event(std::string_view path, std::string_view token,
+                          const EventOptions& options) {
+  if (bytes_ == nullptr || merge_event(path, token, options)) return false;
+  std::string payload = event_payload(path, token);
+  mark(options.required);
+  if (!append(event_header(payload.size()), payload)) return false;
+  Message message{.end = end_,
+                  .size = message_size(payload),
+                  .event = true,
+                  .own = options.own,
+                  .mergeable = options.merge,
+                  .coalescible = options.merge,
+                  .source = options.source,
+                  .first = {options.queued_us, options.watch_path_size}};
+  if (options.merge) add_to_index(message, std::move(payload));
+  track(std::move(message));
+  return true;
+}
+
+void Outbox::hold(const Cause& request, std::int64_t now_us) {
+  if (!holds_.empty() && holds_.back().request == request) {
+    holds_.back().end = end_;
+  } else {
+    holds_.push_back({.end = end_, .since_us = now_us, .request = request});
+  }
+}
+
+std::optional<std::int64_t> Outbox::held_since() const noexcept {
+  if (holds_.empty()) return std::nullopt;
+  return holds_.front().since_us;
+}
+
+// --- removing unread events --------------------------------------------------------
+
+std::string_view Outbox::payload_of(const Message& message) const noexcept {
+  return bytes_->view(message.begin() + protocol::kHeaderSize, message.end);
+}
+
+std::size_t Outbox::expire(std::int64_t until_us) {
+  std::vector<Edit> edits;
+  for (std::size_t index = 0; index < messages_.size(); ++index) {
+    Message& message = messages_[index];
+    if (message.event && message.begin() >= sent_ && message.latest().time_us <= until_us) {
+      edits.push_back({.index = index, .path_size = 0});
+    }
+  }
+  if (!rewrite(edits)) return 0;
+  counts_.dropped += edits.size();
+  return edits.size();
+}
+
+// The replacement takes the first event's position, so it is durable whenever any of the replaced
+// events was. It may be sent before the later changes are durable, which is harmless: the replies
+// to the watcher's reads wait for the journal.
+std::size_t Outbox::coalesce(std::span<const EventSource> sources) {
+  std::vector<EventSource> sorted(sources.begin(), sources.end());
+  std::ranges::sort(sorted);
+  struct Group {
+    std::size_t first;
+    std::string_view ancestor;
+  };
+  // The key is the source, the watch's path and its token.
+  std::map<std::tuple<EventSource, std::string_view, std::string_view>, Group> groups;
+  std::vector<Edit> edits;
+  for (std::size_t index = 0; index < messages_.size(); ++index) {
+    Message& message = messages_[index];
+    if (!message.mergeable || !std::ranges::binary_search(sorted, message.source)) continue;
+    settle(message);
+    if (message.begin() < sent_) continue;
+    const auto [path, token] = split_event(payload_of(message));
+    const auto [group, added] = groups.try_emplace(
+        {message.source, path.substr(0, message.latest().watch_path_size), token},
+        Group{.first = index, .ancestor = path});
+    if (added) continue;
+    group->second.ancestor = protocol::common_ancestor(group->second.ancestor, path);
+    edits.push_back({.index = index, .path_size = 0});
+    // The replacement expires no earlier than the newest event that it stands for.
+    messages_[group->second.first].latest().merge(message.latest());
+  }
+  for (const auto& [watch, group] : groups) {
+    if (group.ancestor != split_event(payload_of(messages_[group.first])).first) {
+      edits.push_back({.index = group.first, .path_size = group.ancestor.size()});
+    }
+  }
+  std::ranges::sort(edits, {}, &Edit::index);
+  if (!rewrite(edits)) return 0;
+  counts_.coalesced += edits.size();
+  return edits.size();
+}
+
+bool Outbox::rewrite(std::span<const Edit> edits) {
+  if (edits.empty()) return true;
+
+  // Build the new bytes. Old positions from `from` on move down by `by`.
+  struct Shift {
+    std::uint64_t from;
+    std::uint64_t by;
+  };
+  std::vector<Shift> shifts;
+  shifts.reserve(edits.size());
+  const std::uint64_t begin = messages_[edits.front().index].begin();
+  std::string rest;
+  std::uint64_t copied = begin;
+  for (const Edit& edit : edits) {
+    const Message& message = messages_[edit.index];
+    rest.append(bytes_->view(copied, message.begin()));
+    if (edit.path_size != 0) {
+      const auto [path, token] = split_event(payload_of(message));
+      const auto header = protocol::encode_header(event_header(edit.path_size + token.size()));
+      rest.append(header.data(), header.size()).append(path, 0, edit.path_size).append(token);
+    }
+    copied = message.end;
+    shifts.push_back({.from = copied, .by = copied - begin - rest.size()});
+  }
+  rest.append(bytes_->view(copied, end_));
+  const auto moved = [&shifts](std::uint64_t position) {
+    const auto next = std::ranges::upper_bound(shifts, position, {}, &Shift::from);
+    return next == shifts.begin() ? position : position - std::prev(next)->by;
+  };
+
+  // Publish exactly the messages that were published before. A reply must only be published
+  // together with the count of answered requests, which is the session's job.
+  if (!bytes_->rewrite(begin, rest, moved(bytes_->published_end()))) return false;
+
+  end_ = moved(end_);
+  response_end_ = moved(response_end_);
+  for (Mark& mark : marks_) mark.begin = moved(mark.begin);
+  for (Hold& hold : holds_) hold.end = moved(hold.end);
+  auto edit = edits.begin();
+  std::size_t kept = edit->index;
+  for (std::size_t index = kept; index < messages_.size(); ++index) {
+    Message& message = messages_[index];
+    const std::uint64_t new_begin = moved(message.begin());
+    const bool edited = edit != edits.end() && edit->index == index;
+    if (edited && (edit++)->path_size == 0) {
+      untrack(message);
+      continue;
+    }
+    message.end = moved(message.end);
+    if (edited) {
+      assert(!message.coalescible);
+      const auto size = static_cast<std::uint32_t>(message.end - new_begin);
+      count_bytes(message, std::int64_t{size} - message.size);
+      message.size = size;
+      remove_from_index(message);
+    }
+    if (kept != index) messages_[kept] = std::move(message);
+    ++kept;
+  }
+  messages_.resize(kept);
+  while (!holds_.empty() && holds_.front().end <= sent_) holds_.pop_front();
+  return true;
+}
+
+void Outbox::clear() noexcept {
+  for (auto& message : messages_) untrack(message);
+  messages_.clear();
+  holds_.clear();
+  marks_.clear();
+  overflowed_ = false;
+  response_end_ = 0;
+  frame_ = sent_;
+  if (bytes_ == nullptr) return;
+  if (bytes_->rewrite(sent_, {}, std::min(bytes_->published_end(), sent_))) {
+    end_ = sent_;
+  } else {
+    overflowed_ = true;
+  }
+}
+
+// --- sending ---------------------------------------------------------------------
 
 void Outbox::sent(std::size_t count) {
   if (observer_ != nullptr && observer_->wants(TraceSwitch::kIo)) report(count);
@@ -139,10 +379,10 @@ void Outbox::report(std::size_t count) const {
   const std::uint64_t until = sent_ + count;
   for (std::uint64_t at = frame_; at < until;) {
     const auto frame = protocol::decode_own_frame(bytes_->view(at, end_));
-    if (frame.status != protocol::DecodeStatus::kFrame) return;  // scribbled over by who died
+    if (frame.status != protocol::DecodeStatus::kFrame) return;  // damaged by a crashing process
     const bool begun = at < sent_;
     at += frame.consumed;
-    if (at > until && begun) return;  // one more part of it
+    if (at > until && begun) return;  // a middle part of the message
     const auto whole = begun ? TraceDirection::kOutEnd : TraceDirection::kOut;
     observer_->message_out(at > until ? TraceDirection::kOutStart : whole, *connection_,
                            frame.header, frame.payload);
@@ -166,113 +406,14 @@ void Outbox::discard(std::size_t count) {
   }
   while (!messages_.empty() && messages_.front().end <= sent_) {
     if (messages_.front().event) ++counts_.sent;
-    forget(messages_.front());
+    untrack(messages_.front());
     messages_.pop_front();
   }
-}
-
-std::optional<std::int64_t> Outbox::oldest_event_us() const noexcept {
-  for (const auto& message : messages_) {
-    if (message.event) return message.queued_us;
-  }
-  return std::nullopt;
-}
-
-std::optional<std::int64_t> Outbox::waited_for_since() const noexcept {
-  for (const auto& message : messages_) {
-    if (message.event && message.cause) return message.queued_us;
-  }
-  return std::nullopt;
-}
-
-void Outbox::release_causes() noexcept {
-  for (auto& message : messages_) message.cause.reset();
-}
-
-std::size_t Outbox::charged_bytes() const noexcept {
-  std::size_t bytes = 0;
-  for (const auto& message : messages_) bytes += message.size + protocol::kHeaderSize;
-  return bytes;
-}
-
-std::size_t Outbox::expire(std::int64_t until_us) {
-  return drop([until_us](const Message& message) { return message.queued_us <= until_us; });
-}
-
-void Outbox::drop_events() {
-  (void)drop([this](const Message& message) {
-    return bytes_->view(message.end - message.size, message.end).front() != '@';
-  });
-}
-
-template <typename Goes>
-std::size_t Outbox::drop(const Goes& goes) {
-  struct Gap {
-    std::uint64_t begin;
-    std::size_t size;
-  };
-  std::vector<Gap> gaps;
-  std::size_t gone = 0;
-  for (auto message = messages_.begin(); message != messages_.end();) {
-    if (!message->event || !goes(*message)) {
-      ++message;
-    } else if (message->begin() < sent_) {
-      // Its rest must follow, whenever that is; who caused it does not wait for that.
-      message->cause.reset();
-      ++message;
-    } else {
-      forget(*message);
-      gaps.push_back({message->begin(), message->size + protocol::kHeaderSize});
-      gone += gaps.back().size;
-      message = messages_.erase(message);
-    }
-  }
-  if (gaps.empty()) return 0;
-  counts_.dropped += gaps.size();
-  std::string kept;
-  kept.reserve(end_ - sent_ - gone);
-  std::uint64_t from = sent_;
-  std::size_t shift = 0;
-  auto mark = marks_.begin();
-  auto message = messages_.begin();
-  const auto move_up_to = [&](std::uint64_t offset) {
-    for (; mark != marks_.end() && mark->begin <= offset; ++mark) mark->begin -= shift;
-    for (; message != messages_.end() && message->end <= offset; ++message) message->end -= shift;
-  };
-  for (const Gap& gap : gaps) {
-    move_up_to(gap.begin);
-    kept.append(bytes_->view(from, gap.begin));
-    from = gap.begin + gap.size;
-    shift += gap.size;
-  }
-  move_up_to(end_);
-  kept.append(bytes_->view(from, end_));
-  const std::uint64_t may_leave = marks_.empty() ? sent_ + kept.size() : marks_.front().begin;
-  replace(sent_, kept, may_leave);
-  return gaps.size();
-}
-
-void Outbox::replace(std::uint64_t from, std::string_view rest, std::uint64_t may_leave) {
-  const std::uint64_t published = bytes_->published_end();
-  if (bytes_->rewrite(from, rest, published <= from ? published : may_leave)) {
-    end_ = from + rest.size();
-  } else {
-    overflowed_ = true;
-  }
+  while (!holds_.empty() && holds_.front().end <= sent_) holds_.pop_front();
 }
 
 void Outbox::release(Seq safe) {
   while (!marks_.empty() && marks_.front().required <= safe) marks_.pop_front();
-}
-
-void Outbox::clear() noexcept {
-  queued_events_.clear();
-  for (const auto& message : messages_) forget(message);
-  messages_.clear();
-  marks_.clear();
-  overflowed_ = false;
-  if (bytes_ != nullptr) replace(sent_, {}, sent_);
-  frame_ = sent_;
 }
 
 }  // namespace vxs::daemon

@@ -1,16 +1,20 @@
-// A connection's unsent output: replies and watch events, in order. Each is released when the
-// record that it depends on is safe (docs/architecture.md, "Journal").
+// A connection's unsent output: replies and watch events, in order. A message may be sent once the
+// journal record that it depends on is durable (docs/architecture.md, "Journal").
 #pragma once
 
+#include <algorithm>
 #include <cassert>
 #include <cstdint>
 #include <deque>
-#include <functional>
+#include <list>
+#include <map>
 #include <memory>
 #include <optional>
-#include <set>
+#include <span>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "daemon/server/account.hh"
 #include "daemon/session/session_stream.hh"
@@ -22,7 +26,13 @@ namespace vxs::daemon {
 class Connection;
 class Observer;
 
-/// One thread. Bytes leave through sendable() and sent().
+/// The cause of a watch event: the connection of the guest whose request fired it, or kHostSource.
+using EventSource = ConnectionId;
+/// dom0, the daemon itself, or unknown (the event was queued by an earlier process).
+inline constexpr EventSource kHostSource = 0;
+
+/// Stores the messages and accounts for them. Backpressure decides when events are coalesced or
+/// dropped. Positions count the bytes of the output stream since it began. Main thread only.
 class Outbox {
  public:
   Outbox() = default;
@@ -30,8 +40,8 @@ class Outbox {
   Outbox(const Outbox&) = delete;
   Outbox& operator=(const Outbox&) = delete;
 
-  /// Reports each message that is sent to `observer`, for the trace file (I10). `connection` is the
-  /// one that this outbox belongs to. Both must outlive the outbox.
+  /// Reports each sent message to `observer`, for the trace file (I10). `connection` owns this
+  /// outbox. Both must outlive it.
   void report_to(Observer& observer, const Connection& connection) noexcept {
     observer_ = &observer;
     connection_ = &connection;
@@ -44,144 +54,213 @@ class Outbox {
     account_ = std::move(account);
   }
 
-  /// Stores messages in `bytes` from now on. Without it, that is before attach() and after
-  /// detach(), messages are dropped. `bytes` may hold whole messages of an earlier process, which
-  /// were sent up to the position `sent`; the rest may leave, and its events count as queued at
-  /// `now_us`. If the connection has an account, call charge_to() first.
+  /// Stores messages in `bytes` from now on. Before attach() and after detach(), messages are
+  /// discarded. `bytes` may hold whole messages from an earlier process, sent up to position
+  /// `sent`; the remaining events count as queued at `now_us`. If the connection has an account,
+  /// call charge_to() first.
   void attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us);
-  /// Drops all messages that were not sent.
+  /// Discards all unsent messages.
   void detach() noexcept;
 
-  /// Appends a reply, whatever the quotas say. It leaves when the record `required` is safe; 0: at
-  /// once. `cause`: the guest's request that it answers, which is outstanding until the reply is
-  /// sent (G5).
+  // --- appending ---------------------------------------------------------------
+  /// Appends a reply, regardless of quotas. It may be sent once record `required` is durable (0:
+  /// immediately). `cause` is the guest's request, which stays outstanding until then (G5).
   void append_reply(const protocol::Header& header, std::string_view payload, Seq required,
                     Cause cause = {});
 
-  /// The position at which the next message to send begins, also if a part of it was sent.
+  struct EventOptions {
+    /// Whether the event may be merged (D14) or coalesced. False for "@" events.
+    bool merge = true;
+    /// The event may be sent once this record is durable. 0: immediately.
+    Seq required = 0;
+    EventSource source = kHostSource;
+    /// Length of the watch's own path, which is a prefix of the event's path.
+    std::size_t watch_path_size = 0;
+    /// Monotonic time, for expire().
+    std::int64_t queued_us = 0;
+    /// The watcher's own request fired the event.
+    bool own = false;
+  };
+  /// Appends a watch event. Returns false if it was merged instead, or if there is no memory.
+  bool append_event(std::string_view path, std::string_view token, const EventOptions& options);
+  /// Merges the event into an identical queued one (D14), if there is one. Events from different
+  /// sources never merge, so coalescing one source's events cannot affect another's.
+  [[nodiscard]] bool merge_event(std::string_view path, std::string_view token,
+                                 const EventOptions& options);
+
+  /// Keeps a guest's request outstanding until everything queued so far has been sent (G5).
+  void hold(const Cause& request, std::int64_t now_us);
+  /// When the oldest hold began, if there is one.
+  [[nodiscard]] std::optional<std::int64_t> held_since() const noexcept;
+  void release_holds() noexcept { holds_.clear(); }
+
+  /// Marks the end of the current request's output, for response_sendable().
+  void end_response() noexcept { response_end_ = end_; }
+
+  // --- removing unread events ----------------------------------------------------
+  // An event that is partly sent is never changed, because the rest of it must follow.
+
+  /// Drops the events that last fired at or before `until_us` (D15). Returns how many.
+  std::size_t expire(std::int64_t until_us);
+  /// For each of `sources` and each watch, replaces the queued events with one event for their
+  /// deepest common ancestor, at the position of the first. Returns the number of events that were
+  /// removed or changed. Takes time proportional to the size of the whole queue.
+  std::size_t coalesce(std::span<const EventSource> sources);
+  /// Discards all unsent output, including the rest of a partly sent message.
+  void clear() noexcept;
+
+  /// Bytes of the events from `source` that were queued since its last coalesce(). This is an
+  /// upper bound on the memory that the next one frees.
+  [[nodiscard]] std::size_t coalescible_bytes(EventSource source) const noexcept;
+  /// The sum of coalescible_bytes() over all guests.
+  [[nodiscard]] std::size_t coalescible_guest_bytes() const noexcept { return guest_bytes_; }
+  /// The guests with coalescible events, largest first.
+  [[nodiscard]] std::vector<EventSource> guest_sources() const;
+
+  // --- sending -------------------------------------------------------------------
+  [[nodiscard]] bool has_sendable() const noexcept { return sent_ != may_leave(); }
+  /// The bytes that may be sent now. Valid until the next non-const call.
+  [[nodiscard]] std::string_view sendable() const noexcept {
+    return has_sendable() ? bytes_->view(sent_, may_leave()) : std::string_view();
+  }
+  /// Records that the first `count` sendable bytes were sent.
+  void sent(std::size_t count);
+  /// Writes to the trace file that the client closed its end. Changes nothing.
+  void failed() const;
+  /// Skips the first `count` sendable bytes as if they had been sent.
+  void discard(std::size_t count);
+  /// Releases the messages that waited for records up to `safe`.
+  void release(Seq safe);
+
+  /// All bytes before this position were sent.
+  [[nodiscard]] std::uint64_t position() const noexcept { return sent_; }
+  /// The start of the next message to send, even if it is partly sent.
   [[nodiscard]] std::uint64_t frame_begin() const noexcept { return frame_; }
-  /// Bytes before this position may leave; those behind it wait for the journal.
+  /// Bytes before this position may be sent. Later ones wait for the journal.
   [[nodiscard]] std::uint64_t may_leave() const noexcept {
     return marks_.empty() ? end_ : marks_.front().begin;
   }
   [[nodiscard]] std::uint64_t end() const noexcept { return end_; }
+  /// Whether all output up to the last end_response() may be sent.
+  [[nodiscard]] bool response_sendable() const noexcept { return may_leave() >= response_end_; }
 
-  struct EventTerms {
-    bool merge = true;           ///< drop it if the same path and token are queued already (D14)
-    Seq required = 0;            ///< it leaves when this record is safe; 0: at once
-    Cause cause{};               ///< the guest's request that is outstanding until it is sent (G5)
-    std::int64_t queued_us = 0;  ///< for expire() and waited_for_since()
-    bool by_others = false;      ///< somebody else than this client caused it (G6)
-  };
-  /// Appends a watch event. False: it was dropped, by `merge` or for lack of memory.
-  bool append_event(std::string_view path, std::string_view token, const EventTerms& terms);
-  /// D15: drops the events queued at or before `until_us`, and returns how many. An event of which
-  /// a part was sent stays, because the rest must follow, but its `cause` does not wait for it any
-  /// more.
-  std::size_t expire(std::int64_t until_us);
-  /// Drops all events but those of special watches such as @releaseDomain, and those of which a
-  /// part was sent.
-  void drop_events();
-  /// Guests' requests do not wait any more until the messages in this outbox are sent.
-  void release_causes() noexcept;
-
-  /// Whether bytes may leave now, and which.
-  [[nodiscard]] bool has_sendable() const noexcept { return sent_ != may_leave(); }
-  [[nodiscard]] std::string_view sendable() const noexcept {
-    return has_sendable() ? bytes_->view(sent_, may_leave()) : std::string_view();
-  }
-  /// `count` of these bytes were sent.
-  void sent(std::size_t count);
-  /// The client has closed its end: writes that to the trace file, and changes nothing.
-  void failed() const;
-  /// Skips `count` of these bytes as if they had been sent.
-  void discard(std::size_t count);
-
-  /// The records up to `safe` are safe: messages that waited for them may leave.
-  void release(Seq safe);
-
-  /// Drops everything that was not sent, even the rest of a message of which a part was sent.
-  void clear() noexcept;
-
-  /// True if something waits for a record to be safe.
+  // --- state ---------------------------------------------------------------------
+  /// Whether any output waits for the journal.
   [[nodiscard]] bool gated() const noexcept { return !marks_.empty(); }
   [[nodiscard]] bool empty() const noexcept { return sent_ == end_; }
   [[nodiscard]] std::size_t unsent() const noexcept { return end_ - sent_; }
-  /// There was no memory for a message. The client would miss it, so its connection has to end, or
-  /// to begin a new session with clear().
+  /// A message could not be stored for lack of memory. The connection must be closed, or begin a
+  /// new session with clear().
   [[nodiscard]] bool overflowed() const noexcept { return overflowed_; }
-  /// What became of this client's events, since the process began.
+  [[nodiscard]] std::size_t unsent_events() const noexcept { return events_; }
+  /// Includes the 16-byte headers, as all byte counts here do.
+  [[nodiscard]] std::size_t unsent_event_bytes() const noexcept { return event_bytes_; }
+  /// Bytes of the unsent events that this client's own requests did not fire.
+  [[nodiscard]] std::size_t foreign_event_bytes() const noexcept { return foreign_bytes_; }
+  /// Bytes charged to the account, recounted. O(messages).
+  [[nodiscard]] std::size_t charged_bytes() const noexcept;
+  /// When the first unsent event was queued, if there is one.
+  [[nodiscard]] std::optional<std::int64_t> oldest_event_us() const noexcept;
+
+  /// Totals for this client since the process started.
   struct EventCounts {
     std::uint64_t sent = 0;
-    std::uint64_t merged = 0;   ///< the client had not read one that says the same (D14)
-    std::uint64_t dropped = 0;  ///< it did not read them in time, or had no memory left (D15, D16)
+    std::uint64_t merged = 0;     ///< into an identical queued event (D14)
+    std::uint64_t coalesced = 0;  ///< replaced by an event for an ancestor
+    std::uint64_t dropped = 0;    ///< expired, too long, or over the memory limit (D15, B9, D16)
   };
   [[nodiscard]] const EventCounts& event_counts() const noexcept { return counts_; }
-  /// An event did not come as far as append_event().
-  void count_merged() noexcept { ++counts_.merged; }
+  /// Counts an event that was dropped before it reached append_event().
   void count_dropped() noexcept { ++counts_.dropped; }
-  [[nodiscard]] std::size_t unsent_event_bytes() const noexcept { return event_bytes_; }
-  [[nodiscard]] std::size_t unsent_events() const noexcept { return events_; }
-  /// Bytes of the unsent events that this client did not cause itself.
-  [[nodiscard]] std::size_t bytes_by_others() const noexcept { return bytes_by_others_; }
-  /// All bytes before this position were sent.
-  [[nodiscard]] std::uint64_t position() const noexcept { return sent_; }
-  /// What the account is charged: for each message its payload and 16 bytes. O(messages).
-  [[nodiscard]] std::size_t charged_bytes() const noexcept;
-  /// When the oldest event was queued; nothing if none is.
-  [[nodiscard]] std::optional<std::int64_t> oldest_event_us() const noexcept;
-  /// When the oldest event was queued that keeps a guest's request outstanding; nothing if none
-  /// does.
-  [[nodiscard]] std::optional<std::int64_t> waited_for_since() const noexcept;
 
  private:
-  /// Bytes from `begin` to the next mark wait for the record `required`, and for the marks before.
+  /// Bytes from `begin` to the next mark wait for record `required`, and for all earlier marks.
   struct Mark {
     std::uint64_t begin;
     Seq required;
   };
-  /// A message that was not sent: an event, or a reply that is charged or has a `cause`. Its
-  /// payload ends at the position `end`.
-  struct Message {
+  struct Hold {
     std::uint64_t end;
-    std::size_t size;
-    bool event;
-    bool by_others;
-    std::int64_t queued_us;
-    Cause cause;
-    [[nodiscard]] std::uint64_t begin() const noexcept {
-      return end - size - protocol::kHeaderSize;
+    std::int64_t since_us;
+    Cause request;
+  };
+  /// The properties of an event that change when another one is merged into it.
+  struct Firing {
+    std::int64_t time_us = 0;
+    std::size_t watch_path_size = 0;
+
+    /// Identical events can come from nested watches that share a token. The result belongs to the
+    /// deeper one, so that coalescing never goes above the path of either.
+    void merge(const Firing& other) noexcept {
+      time_us = std::max(time_us, other.time_us);
+      watch_path_size = std::max(watch_path_size, other.watch_path_size);
     }
   };
+  /// The key is the source and payload of a queued event. Ordered, because guests choose the
+  /// payloads and could make all their hashes collide.
+  using MergeIndex = std::map<std::pair<EventSource, std::string>, Firing>;
+  /// An unsent event, or an unsent reply that is charged or has a cause.
+  struct Message {
+    std::uint64_t end = 0;
+    std::uint32_t size = 0;  ///< header and payload
+    bool event : 1 = false;
+    bool own : 1 = false;
+    bool mergeable : 1 = false;
+    bool coalescible : 1 = false;  ///< counted in coalescible_bytes()
+    bool indexed : 1 = false;      ///< `entry` is valid
+    EventSource source = kHostSource;
+    Firing first{};
+    MergeIndex::iterator entry{};
+    Cause cause{};
+
+    [[nodiscard]] std::uint64_t begin() const noexcept { return end - size; }
+    [[nodiscard]] Firing& latest() noexcept { return indexed ? entry->second : first; }
+  };
+  /// Shortens the path of the event messages_[index] to `path_size` bytes. 0 removes the event.
+  struct Edit {
+    std::size_t index;
+    std::size_t path_size;
+  };
+
   [[nodiscard]] bool append(const protocol::Header& header, std::string_view payload);
   void mark(Seq required);
+  [[nodiscard]] bool may_merge(const EventOptions& options) const noexcept;
+  [[nodiscard]] std::string_view payload_of(const Message& message) const noexcept;
   /// Writes the messages that begin or end in the next `count` bytes to the trace file.
   void report(std::size_t count) const;
-  void queue(const Message& message);
-  /// Drops the events for which `goes(message)` is true, but for one of which a part was sent.
-  /// Returns how many.
-  template <typename Goes>
-  std::size_t drop(const Goes& goes);
-  /// Takes a message out of all counts. REQUIRES: its bytes are still there, unless queued_events_
-  /// is empty.
-  void forget(const Message& message);
-  /// Replaces all bytes from the position `from` on by `rest`.
-  void replace(std::uint64_t from, std::string_view rest, std::uint64_t may_leave);
+  /// Stores a message's metadata and adds it to all counts.
+  void track(Message message);
+  /// Removes a message from all counts and from the merge index.
+  void untrack(Message& message);
+  /// Adds `bytes`, which may be negative, to the byte counts that include `message`.
+  void count_bytes(const Message& message, std::int64_t bytes);
+  /// Removes a message from coalescible_bytes().
+  void settle(Message& message);
+  void add_to_index(Message& message, std::string payload);
+  void remove_from_index(Message& message);
+  /// Applies `edits`, which are sorted by index, in one crash-safe step. Returns false, with
+  /// nothing changed, if there is no memory.
+  [[nodiscard]] bool rewrite(std::span<const Edit> edits);
 
   SessionStream* bytes_ = nullptr;  ///< nullptr before attach() and after detach()
   std::uint64_t end_ = 0;
   std::uint64_t sent_ = 0;
   std::uint64_t frame_ = 0;
+  std::uint64_t response_end_ = 0;
   bool overflowed_ = false;
   std::deque<Mark> marks_;
   std::deque<Message> messages_;
+  std::list<Hold> holds_;
   std::shared_ptr<Account> account_;
-  /// Ordered: guests choose the texts, and could make the hashes of all of them equal.
-  std::set<std::string, std::less<>> queued_events_;
+  MergeIndex merge_index_;
   EventCounts counts_;
   std::size_t events_ = 0;
   std::size_t event_bytes_ = 0;
-  std::size_t bytes_by_others_ = 0;
+  std::size_t foreign_bytes_ = 0;
+  // See coalescible_bytes().
+  std::size_t host_bytes_ = 0;
+  std::size_t guest_bytes_ = 0;
+  std::map<EventSource, std::size_t> bytes_by_guest_;  ///< no entry is 0
   Observer* observer_ = nullptr;
   const Connection* connection_ = nullptr;
 };

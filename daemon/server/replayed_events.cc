@@ -9,6 +9,7 @@ void ReplayedEvents::add(const store::ReplayedRecord& replayed) {
   Event event{.seq = 0, .before = replayed.before, .after = replayed.after, .paths = {}};
   if (const auto* commit = std::get_if<store::CommitRecord>(&replayed.record)) {
     event.seq = commit->seq;
+    event.origin = {.domid = commit->origin.domid, .connection = commit->origin.connection};
     std::vector<transactions::Fired> fired;
     transactions::fired_by_record(replayed.before, *commit, fired);
     for (const auto& one : fired) event.paths.push_back({std::string(one.path), one});

@@ -27,6 +27,7 @@ class ReplayedEvents {
     store::Tree before;
     store::Tree after;
     std::vector<Path> paths;       ///< of a commit
+    store::Origin origin{};        ///< of a commit; only `domid` and `connection` are set
     std::string_view special{};    ///< "@introduceDomain" or "@releaseDomain"
     std::optional<DomId> domid{};  ///< whose
   };

@@ -77,20 +77,14 @@ void Server::carry_out(Connection& connection, const Header& header, std::string
                        Admission::Verdict verdict) {
   Request request{.connection = connection, .header = header, .payload = payload};
   current_ = {connection.id(), connection.ordinal};
-  // A guest pays for the records and events that its request causes. `is_guest` is a copy, because
-  // a handler may end the connection.
-  const bool is_guest = connection.account != nullptr;
-  if (is_guest) {
-    delivery_.begin_cause(connection);
-    no_room_ = verdict == Admission::Verdict::kNoRoom;
-  }
+  delivery_.begin_request(connection);
+  no_room_ = connection.account && verdict == Admission::Verdict::kNoRoom;
   // Each way out of this function ends here, and queues the reply.
   const auto finish = [&](const Reply& reply) {
     current_ = {};
     if (!reply.sent) delivery_.answer(request, reply);
-    if (!is_guest) return;
     no_room_ = false;
-    delivery_.end_cause();
+    delivery_.end_request();
   };
 
   // 1. Look up the type and the transaction. Requests that are not on the tree have handlers.
@@ -142,13 +136,14 @@ void Server::apply(const store::CommitRecord& record, transactions::Branch* bran
   assert(fits);  // the changes were evaluated on this version of the tree
   if (with_xen_) lifecycle_.committed(record.changes);
   ++counters_.commits;
-  if (watched) delivery_.fire(record.seq, before, branch != nullptr);
+  if (watched) delivery_.fire(record, before, branch != nullptr);
 }
 
 Seq Server::end_of_pass() {
   if (admission_.holds_any()) carry_out_held();
   if (delivery_.has_unreported()) delivery_.report_more();
   if (lifecycle_.cleans_up()) lifecycle_.clean_up_some();
+  delivery_.backpressure().resume_writers();
   // By default each record is safe as it is appended, so no output waits for this.
   if (log_.flush() == RecordLog::Flushed::kMoreIsSafe) delivery_.release();
   return delivery_.delivered_seq();

@@ -42,12 +42,12 @@ struct ServerOptions {
   ConnectionId first_connection = 1;
   /// How often a daemon was started with this state, this start included.
   std::uint64_t run = 0;
-  /// A connection with more unread events than this gets a Connection::summary (A14).
+  /// The limit on one connection's unread events, in bytes (A14). See Backpressure.
   std::size_t max_event_bytes = 16U << 20;
   transactions::PinLimits pins = {};
   LifecycleOptions lifecycle = {};
-  /// D15: how long a guest may leave an event unread before it is dropped, and how long a guest
-  /// waits for a client on the socket to read one. 0: for ever.
+  /// How long a guest may read nothing before its events expire (D15), and how long a socket client
+  /// may throttle a guest (G5). 0: no limit.
   std::int64_t watch_event_us = 20'000'000;
   /// How long a journal that fails at the start is left alone before it is tried again.
   std::int64_t spare_journal_us = 0;

@@ -96,7 +96,7 @@ void Server::forget_lost_sessions() {
 void Server::fire_again(const ReplayedEvents& replayed) {
   for (const auto& event : replayed.events()) {
     const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
-      delivery_.send_event(watcher, watch, path, 0);
+      delivery_.send_event(watcher, watch, path, 0, delivery_.source_of(event.origin));
     };
     std::vector<transactions::Fired> fired;
     for (const auto& one : event.paths) fired.push_back(one.fired), fired.back().path = one.path;

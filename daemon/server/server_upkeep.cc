@@ -35,7 +35,7 @@ bool Server::tick() {
   }
   lifecycle_.retry();
   (void)lifecycle_.build_index();
-  delivery_.look_at_unread_events();
+  delivery_.backpressure().tick();
   wake();
   apply_pauses();
   return move_old_bases();

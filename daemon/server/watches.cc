@@ -88,8 +88,7 @@ bool Watches::collect(const store::Watch* watch, const FindAudience& audience) {
   if (watch->connection != asked_) {
     asked_ = watch->connection;
     Connection& watcher = *connections_.at(asked_);
-    const bool may_hear = (special_ || !watcher.has_summary()) &&
-                          (watcher.caller().privileged || audience().includes(watcher.caller()));
+    const bool may_hear = watcher.caller().privileged || audience().includes(watcher.caller());
     hearer_ = may_hear ? &watcher : nullptr;
     ++questions_;
   }
@@ -120,10 +119,8 @@ void Watches::fire_special(std::string_view name, std::optional<DomId> domid,
   if (domid) path += '/' + std::to_string(*domid);
   // Its own permissions alone: who may read "/" is not thereby told of other domains.
   const Audience audience{.now = perms_of(tree.find(name))};
-  special_ = true;
   index_.match(path,
                [&](const store::Watch* watch) { return collect(watch, [&] { return audience; }); });
-  special_ = false;
   tell(path, emit);
 }
 

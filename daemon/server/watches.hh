@@ -98,7 +98,6 @@ class Watches {
   std::uint64_t questions_ = 0;
   std::vector<Match> matches_;
   std::size_t told_ = 0;          ///< events since fire() began, and what finding them took
-  bool special_ = false;          ///< fire_special() is at work
   ConnectionId asked_ = 0;        ///< the connection that collect() checked last; 0: none
   Connection* hearer_ = nullptr;  ///< the same, if it may hear
 };

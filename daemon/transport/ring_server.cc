@@ -300,7 +300,7 @@ void RingServer::turn(Ring& ring, std::size_t budget, std::int64_t until_us) {
 
 bool RingServer::may_read(const Ring& ring) const {
   return (!stopping_ || ring.mid_request()) && !ring.paused && ring.connection->ready() &&
-         ring.session->is_answered() && ring.connection->outbox.unsent() < kMaxUnsent;
+         ring.session->is_answered() && !ring.connection->is_backed_up();
 }
 
 void RingServer::read(Ring& ring, std::size_t budget, std::int64_t until_us) {

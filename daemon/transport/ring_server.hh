@@ -34,7 +34,8 @@ namespace vxs::daemon {
 
 /// Main thread. In each pass a few rings get a turn, and in each turn a few requests are carried
 /// out. The ring whose turns took the least time so far comes first, so that a guest that asks
-/// little does not wait for guests that ask much. A ring with 256 KiB of unsent output is not read.
+/// little does not wait for guests that ask much. A ring is not read while
+/// Connection::is_backed_up().
 class RingServer final : public Rings {
  public:
   /// `loop` and `hypervisor` outlive this object.

@@ -4,6 +4,7 @@
 #include <array>
 #include <set>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "store/journal/checkpoint_format.hh"
@@ -118,8 +119,9 @@ SavedRings save_rings(const SessionArea& area, std::size_t most) {
   for (const SessionSlot* slot : area.open_slots()) {
     if (slot->kind() == SessionKind::kRing) rings.push_back(look_at(*slot));
   }
-  std::sort(rings.begin(), rings.end(),
-            [](const SavedRing& a, const SavedRing& b) { return room_for(a) < room_for(b); });
+  // dom0 first, so that guests cannot displace its unread events.
+  std::ranges::sort(
+      rings, {}, [](const SavedRing& ring) { return std::pair(ring.domid != 0, room_for(ring)); });
   SavedRings saved{.bytes = {}, .left_out = rings.size()};
   std::size_t room = 10;  // the tag
   for (const SavedRing& ring : rings) {

@@ -14,7 +14,8 @@ namespace vxs::daemon {
 
 struct SavedRings {
   std::string bytes;
-  /// Rings that did not fit: those with most on their way, so that no guest can push out others.
+  /// Rings that did not fit: the guests' largest ones, so that no guest can displace another or
+  /// dom0.
   std::size_t left_out = 0;
 };
 /// Returns the published part of each ring's slot, in at most `most` bytes. Rings must be at rest.

@@ -59,9 +59,7 @@ bool Session::has_request() const noexcept {
 // A reply that is safe itself may still be queued behind an event that is not.
 bool Session::is_answered() const noexcept {
   if (settled_) return true;
-  const Outbox& outbox = connection_->outbox;
-  return !connection_->pending && !held_ &&
-         outbox.may_leave() >= std::min(answered_to_, outbox.end());
+  return !connection_->pending && !held_ && connection_->outbox.response_sendable();
 }
 
 std::size_t Session::half_sent() const noexcept {
@@ -104,7 +102,7 @@ void Session::handle(Server& server, const protocol::DecodeResult& frame) {
   area_.end_request();
   if (!attached()) return;
   held_ = waits(connection);
-  answered_to_ = connection.outbox.end();
+  connection.outbox.end_response();
   publish(server);
   VXS_CRASH_POINT("request-published");
 }
@@ -117,18 +115,18 @@ void Session::answer_carried_out(Server& server,
   if (frame.status != protocol::DecodeStatus::kFrame) return;
   server.answer_carried_out(*connection_, frame.header, frame.payload, done->second);
   begun_ += frame.consumed;
-  answered_to_ = connection_->outbox.end();
+  connection_->outbox.end_response();
   settled_ = false;
 }
 
 void Session::publish(Server& server) {
-  const Connection& connection = *connection_;
+  Connection& connection = *connection_;
   const std::uint64_t may_leave = connection.outbox.may_leave();
   // The usual case on the way to send(): handle() has published everything.
   if (settled_ && slot_.output().published_end() == may_leave) return;
   if (held_ && !waits(connection)) {
     held_ = false;
-    answered_to_ = connection.outbox.end();
+    connection.outbox.end_response();
   }
   auto progress = slot_.progress();
   const bool answered = is_answered();
@@ -165,7 +163,6 @@ void Session::output_sent() noexcept {
 
 void Session::begin_anew(Server& server) {
   begun_ = slot_.in_end();
-  answered_to_ = 0;
   held_ = false;
   settled_ = false;
   publish(server);

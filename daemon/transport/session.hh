@@ -17,9 +17,6 @@
 
 namespace vxs::daemon {
 
-/// The transport reads no request of a client that has so many bytes of output unsent.
-inline constexpr std::size_t kMaxUnsent = 256 * 1024;
-
 /// Main thread. Destroying it changes nothing in the slot.
 class Session {
  public:
@@ -78,10 +75,9 @@ class Session {
   const std::uint64_t poison_;  ///< number of the request that killed earlier daemons; 0: none
   TransactionLog log_;
   Connection* connection_ = nullptr;
-  std::uint64_t begun_;            ///< where the input of the last request ends
-  std::uint64_t answered_to_ = 0;  ///< where its output ends
-  bool held_ = false;              ///< it has no reply yet (Connection::Wait)
-  bool settled_ = false;           ///< it was published as answered
+  std::uint64_t begun_;   ///< where the input of the last request ends
+  bool held_ = false;     ///< it has no reply yet (Connection::Wait)
+  bool settled_ = false;  ///< it was published as answered
 };
 
 }  // namespace vxs::daemon

@@ -207,7 +207,7 @@ bool SocketServer::may_read(const Client& client) const {
 }
 
 bool SocketServer::has_room(const Client& client) const {
-  return draining_ || client.connection->outbox.unsent() < kMaxUnsent;
+  return draining_ || !client.connection->is_backed_up();
 }
 
 std::size_t SocketServer::budget() const noexcept {

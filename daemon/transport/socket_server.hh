@@ -2,8 +2,9 @@
 // hold, close. Their bytes lie in the session area (daemon/transport/sessions.hh). Where a
 // supervisor keeps that, it accepts the clients too; else this class does.
 //
-// Limits: nothing is read from a socket with 256 KiB unsent. A connection is served a few requests
-// per pass, so that none starves the others. A new client waits while there is no room for it.
+// Limits: a socket is not read while Connection::is_backed_up(). A connection is served a few
+// requests per pass, so that none starves the others. A new client waits while there is no room for
+// it.
 #pragma once
 
 #include <cstdint>

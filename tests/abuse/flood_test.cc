@@ -2,6 +2,7 @@
 // Others ask all the while: READs have a p99 below 2 ms and none takes 10 ms, the time apart in
 // which either side waited for a processor.
 #include <atomic>
+#include <set>
 #include <thread>
 
 #include "tests/abuse/fixture.hh"
@@ -117,6 +118,8 @@ class Unread : public Abuse {
     return count;
   }
 
+  [[nodiscard]] int written() const { return written_; }
+
  private:
   int written_ = 0;
 };
@@ -131,10 +134,14 @@ TEST_F(Unread, Bug_G5_AClientThatIsStoppedStaysConnectedAndTheGuestGoesOn) {
   const int afterwards = writes_of_a_good_second(guest(kBad), 100);
   std::printf("  %d writes in 5 s, then %d in 1 s\n", while_it_waits, afterwards);
   EXPECT_GT(afterwards, 100);
-  // What it reads at last ends with an event for the whole of what it watches.
+  // Every node has its own event, or is covered by one for the common ancestor.
   const std::vector<Event> unread = stopped.drain();
-  ASSERT_FALSE(unread.empty());
-  EXPECT_EQ(unread.back(), (Event{home(kBad), "t"}));
+  const std::set<Event> events(unread.begin(), unread.end());
+  for (int i = 0; i < std::min(written(), 800); ++i) {
+    ASSERT_TRUE(events.contains({home(kBad, "/" + node(i)), "t"}) ||
+                events.contains({home(kBad, "/w"), "t"}))
+        << node(i);
+  }
   EXPECT_EQ(write(guest(kBad), node(1), "again"), kOk);
   const auto event = stopped.receive(kPatience);
   ASSERT_TRUE(event);

@@ -58,6 +58,9 @@ class Client : public support::WireClient {
   /// The paths of all events queued by now, in order.
   std::vector<std::string> heard();
 
+ protected:
+  Client() = default;
+
  private:
   std::string take_initial_event(std::string reply);
 };

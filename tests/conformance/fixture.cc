@@ -1,5 +1,6 @@
 #include "tests/conformance/fixture.hh"
 
+#include <algorithm>
 #include <cstdlib>
 
 #include "tests/support/daemon_ready.hh"
@@ -8,8 +9,8 @@ namespace vxs::conformance {
 
 std::unique_ptr<VxenstoredProcess> Conformance::daemon_;
 
-void Conformance::SetUpTestSuite() {
-  VxenstoredOptions options{.parent_dir = "/dev/shm"};
+void Conformance::start_daemon(VxenstoredOptions options) {
+  options.parent_dir = "/dev/shm";
   if (std::getenv("VXS_SUPERVISED") != nullptr) {
     options.wrapper = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise", "--"};
   }
@@ -28,7 +29,9 @@ void Conformance::TearDownTestSuite() {
 }
 
 std::string Conformance::at(const std::string& below) {
-  return std::string("/") + testing::UnitTest::GetInstance()->current_test_info()->name() + below;
+  std::string name = testing::UnitTest::GetInstance()->current_test_info()->name();
+  std::ranges::replace(name, '/', '-');  // parameterised tests
+  return "/" + name + below;
 }
 
 std::string Conformance::status(Client& client, const std::string& key) {

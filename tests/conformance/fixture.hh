@@ -23,7 +23,8 @@ using testing::IsEmpty;
 
 class Conformance : public testing::Test {
  protected:
-  static void SetUpTestSuite();
+  static void SetUpTestSuite() { start_daemon({}); }
+  static void start_daemon(VxenstoredOptions options);
   static void TearDownTestSuite();
 
   [[nodiscard]] static VxenstoredProcess& daemon() { return *daemon_; }

@@ -1,5 +1,5 @@
 // Chapter D: which events come of which change.
-#include "tests/conformance/fixture.hh"
+#include "tests/conformance/watcher_fixture.hh"
 
 namespace vxs::conformance {
 namespace {
@@ -7,15 +7,14 @@ namespace {
 using namespace std::string_literals;
 using testing::UnorderedElementsAre;
 
-class WatchEvent : public Conformance {
+class WatchEvent : public WatcherTest {
  protected:
   /// Watches `path` with its own name as token.
   void listen(const std::string& path) { ASSERT_EQ(client_.watch(path, path), kOk); }
-
-  Client client_ = connect();
 };
+INSTANTIATE_TEST_SUITE_P(Dom0, WatchEvent, WatcherTest::transports(), WatcherTest::name);
 
-TEST_F(WatchEvent, D1_MatchesThePathItselfAndWhatIsBelowIt) {
+TEST_P(WatchEvent, D1_MatchesThePathItselfAndWhatIsBelowIt) {
   listen(at("/a"));
   for (const char* path : {"/a", "/a/b", "/a/b/c"}) {
     ASSERT_EQ(client_.write(at() + path, "v"), kOk);
@@ -25,14 +24,14 @@ TEST_F(WatchEvent, D1_MatchesThePathItselfAndWhatIsBelowIt) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_F(WatchEvent, D1_TheRootMatchesEveryNode) {
+TEST_P(WatchEvent, D1_TheRootMatchesEveryNode) {
   listen("/");
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   ASSERT_EQ(client_.write("/", ""), kOk);
   EXPECT_THAT(client_.heard(), ElementsAre(at("/a/b"), "/"));
 }
 
-TEST_F(WatchEvent, D2_DepthCountsTheLevelsBelow) {
+TEST_P(WatchEvent, D2_DepthCountsTheLevelsBelow) {
   ASSERT_EQ(client_.watch(at("/w"), "0", "0"), kOk);
   ASSERT_EQ(client_.watch(at("/w"), "1", "1"), kOk);
   ASSERT_EQ(client_.watch(at("/w"), "2", "2"), kOk);
@@ -48,7 +47,7 @@ TEST_F(WatchEvent, D2_DepthCountsTheLevelsBelow) {
   EXPECT_EQ(tokens("/a/b/c"), "");
 }
 
-TEST_F(WatchEvent, D2_DepthOneOnTheRootMeansItsChildren) {
+TEST_P(WatchEvent, D2_DepthOneOnTheRootMeansItsChildren) {
   ASSERT_EQ(client_.watch("/", "t", "1"), kOk);
   ASSERT_EQ(client_.write(at("/below"), "v"), kOk);
   EXPECT_THAT(client_.heard(), IsEmpty());
@@ -56,7 +55,7 @@ TEST_F(WatchEvent, D2_DepthOneOnTheRootMeansItsChildren) {
   EXPECT_THAT(client_.heard(), ElementsAre(at()));
 }
 
-TEST_F(WatchEvent, D3_K3_RelativeWatchesHearRelativePathsWhoeverSpeaks) {
+TEST_P(WatchEvent, D3_K3_RelativeWatchesHearRelativePathsWhoeverSpeaks) {
   ASSERT_EQ(client_.watch("dev", "t"), kOk);
   Client other = connect();
   ASSERT_EQ(other.write("/local/domain/0/dev/vif/0", "v"), kOk);
@@ -66,7 +65,7 @@ TEST_F(WatchEvent, D3_K3_RelativeWatchesHearRelativePathsWhoeverSpeaks) {
   EXPECT_THAT(client_.heard(), ElementsAre("dev"));
 }
 
-TEST_F(WatchEvent, D4_EachMatchingWatchHasItsEvent) {
+TEST_P(WatchEvent, D4_EachMatchingWatchHasItsEvent) {
   listen(at());
   listen(at("/a"));
   ASSERT_EQ(client_.watch(at("/a"), "second"), kOk);
@@ -76,7 +75,7 @@ TEST_F(WatchEvent, D4_EachMatchingWatchHasItsEvent) {
                                    Event{at("/a"), "second"}));
 }
 
-TEST_F(WatchEvent, D4_ValuePermissionsAndCreationFire) {
+TEST_P(WatchEvent, D4_ValuePermissionsAndCreationFire) {
   listen(at("/n"));
   ASSERT_EQ(client_.mkdir(at("/n")), kOk);
   EXPECT_THAT(client_.heard(), ElementsAre(at("/n")));
@@ -88,7 +87,7 @@ TEST_F(WatchEvent, D4_ValuePermissionsAndCreationFire) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_F(WatchEvent, D5_RecursiveRemoveFiresOncePerAncestor) {
+TEST_P(WatchEvent, D5_RecursiveRemoveFiresOncePerAncestor) {
   ASSERT_EQ(client_.write(at("/a/b/c"), "v"), kOk);
   ASSERT_EQ(client_.write(at("/a/d"), "v"), kOk);
   listen(at());
@@ -98,7 +97,7 @@ TEST_F(WatchEvent, D5_RecursiveRemoveFiresOncePerAncestor) {
               UnorderedElementsAre(Event{at("/a"), at()}, Event{at("/a"), at("/a")}));
 }
 
-TEST_F(WatchEvent, D5_NodesOfTheSubtreeFireTheirOwnWatchesChildrenFirst) {
+TEST_P(WatchEvent, D5_NodesOfTheSubtreeFireTheirOwnWatchesChildrenFirst) {
   ASSERT_EQ(client_.write(at("/a/b/c"), "v"), kOk);
   for (const char* path : {"/a", "/a/b", "/a/b/c"}) listen(at() + path);
   ASSERT_EQ(client_.rm(at("/a")), kOk);
@@ -107,14 +106,14 @@ TEST_F(WatchEvent, D5_NodesOfTheSubtreeFireTheirOwnWatchesChildrenFirst) {
                           Event{at("/a"), at("/a")}));
 }
 
-TEST_F(WatchEvent, D5_DepthIsNoMatterForExactMatches) {
+TEST_P(WatchEvent, D5_DepthIsNoMatterForExactMatches) {
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   ASSERT_EQ(client_.watch(at("/a/b"), "t", "0"), kOk);
   ASSERT_EQ(client_.rm(at("/a")), kOk);
   EXPECT_THAT(client_.heard(), ElementsAre(at("/a/b")));
 }
 
-TEST_F(WatchEvent, D6_L7_WhatDidNotExistDoesNotFire) {
+TEST_P(WatchEvent, D6_L7_WhatDidNotExistDoesNotFire) {
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   listen(at("/a/b/never"));
   listen(at("/a/other"));
@@ -122,7 +121,7 @@ TEST_F(WatchEvent, D6_L7_WhatDidNotExistDoesNotFire) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_F(WatchEvent, D10_ConnectionsInOrderOfCreationThenRegistration) {
+TEST_P(WatchEvent, D10_ConnectionsInOrderOfCreationThenRegistration) {
   // One socket of each side is enough to see the order within a connection.
   listen(at("/a/b"));
   listen(at());
@@ -132,7 +131,7 @@ TEST_F(WatchEvent, D10_ConnectionsInOrderOfCreationThenRegistration) {
                                            Event{at("/a/b"), at("/a")}));
 }
 
-TEST_F(WatchEvent, D11_ACommitFiresOncePerNodeInOrderOfFirstAccess) {
+TEST_P(WatchEvent, D11_ACommitFiresOncePerNodeInOrderOfFirstAccess) {
   listen(at());
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.write(at("/a"), "1", tx), kOk);
@@ -143,7 +142,7 @@ TEST_F(WatchEvent, D11_ACommitFiresOncePerNodeInOrderOfFirstAccess) {
   EXPECT_THAT(client_.heard(), ElementsAre(at("/a"), at("/b")));
 }
 
-TEST_F(WatchEvent, D11_ARemovalInATransactionFiresTheRootFirst) {
+TEST_P(WatchEvent, D11_ARemovalInATransactionFiresTheRootFirst) {
   ASSERT_EQ(client_.write(at("/a/b/c"), "v"), kOk);
   for (const char* path : {"/a/b/c", "/a/b", "/a"}) listen(at() + path);
   const std::uint32_t tx = client_.start();
@@ -153,7 +152,7 @@ TEST_F(WatchEvent, D11_ARemovalInATransactionFiresTheRootFirst) {
                                            Event{at("/a/b/c"), at("/a/b/c")}));
 }
 
-TEST_F(WatchEvent, D12_MkdirOfAnExistingNodeAndImplicitParentsAreSilent) {
+TEST_P(WatchEvent, D12_MkdirOfAnExistingNodeAndImplicitParentsAreSilent) {
   ASSERT_EQ(client_.mkdir(at("/there")), kOk);
   listen(at());
   const std::uint32_t tx = client_.start();
@@ -164,7 +163,7 @@ TEST_F(WatchEvent, D12_MkdirOfAnExistingNodeAndImplicitParentsAreSilent) {
   EXPECT_THAT(client_.heard(), ElementsAre(at("/new/deep/leaf")));
 }
 
-TEST_F(WatchEvent, D13_CreatedAndRemovedInOneTransactionIsSilent) {
+TEST_P(WatchEvent, D13_CreatedAndRemovedInOneTransactionIsSilent) {
   ASSERT_EQ(client_.mkdir(at()), kOk);
   listen(at("/temporary"));
   const std::uint32_t tx = client_.start();
@@ -174,7 +173,7 @@ TEST_F(WatchEvent, D13_CreatedAndRemovedInOneTransactionIsSilent) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_F(WatchEvent, D13_RemovedAndCreatedAgainFiresBoth) {
+TEST_P(WatchEvent, D13_RemovedAndCreatedAgainFiresBoth) {
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   listen(at());
   const std::uint32_t tx = client_.start();
@@ -184,7 +183,7 @@ TEST_F(WatchEvent, D13_RemovedAndCreatedAgainFiresBoth) {
   EXPECT_THAT(client_.heard(), UnorderedElementsAre(at("/a"), at("/a/b")));
 }
 
-TEST_F(WatchEvent, D13_AbortAndConflictFireNothing) {
+TEST_P(WatchEvent, D13_AbortAndConflictFireNothing) {
   ASSERT_EQ(client_.write(at("/a"), "0"), kOk);
   listen(at());
   const std::uint32_t aborted = client_.start();
@@ -199,7 +198,7 @@ TEST_F(WatchEvent, D13_AbortAndConflictFireNothing) {
   EXPECT_THAT(client_.heard(), ElementsAre(at("/a")));
 }
 
-TEST_F(WatchEvent, D14_IdenticalQueuedEventsMergeAndTheLastIsNeverLost) {
+TEST_P(WatchEvent, D14_IdenticalQueuedEventsMergeAndTheLastIsNeverLost) {
   listen(at());
   Client other = connect();
   std::string writes;
@@ -216,7 +215,7 @@ TEST_F(WatchEvent, D14_IdenticalQueuedEventsMergeAndTheLastIsNeverLost) {
   EXPECT_EQ(client_.heard().size(), 1U);
 }
 
-TEST_F(WatchEvent, D14_DifferentTokensAndPathsDoNotMerge) {
+TEST_P(WatchEvent, D14_DifferentTokensAndPathsDoNotMerge) {
   for (int i = 0; i < 20; ++i) ASSERT_EQ(client_.watch(at(), std::to_string(i)), kOk);
   std::string writes;
   for (std::uint32_t i = 0; i < 10; ++i) {
@@ -227,7 +226,7 @@ TEST_F(WatchEvent, D14_DifferentTokensAndPathsDoNotMerge) {
   EXPECT_EQ(client_.drain().size(), 200U);
 }
 
-TEST_F(WatchEvent, D15_D16_PrivilegedWatchersAreNotExpired) {
+TEST_P(WatchEvent, D15_D16_PrivilegedWatchersAreNotExpired) {
   listen(at());
   Client other = connect();
   ASSERT_EQ(other.write(at(), "v"), kOk);
@@ -235,7 +234,7 @@ TEST_F(WatchEvent, D15_D16_PrivilegedWatchersAreNotExpired) {
   EXPECT_THAT(client_.heard(), ElementsAre(at()));
 }
 
-TEST_F(WatchEvent, D17_NothingFiresForRefusedDomainRequests) {
+TEST_P(WatchEvent, D17_NothingFiresForRefusedDomainRequests) {
   listen("@introduceDomain");
   listen("@releaseDomain");
   EXPECT_EQ(client_.ask(kIntroduce, {"5", "1", "1"}), "!EINVAL");
@@ -243,7 +242,7 @@ TEST_F(WatchEvent, D17_NothingFiresForRefusedDomainRequests) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_F(WatchEvent, D18_K10_SpecialWatchesHaveTheirInitialEvent) {
+TEST_P(WatchEvent, D18_K10_SpecialWatchesHaveTheirInitialEvent) {
   for (const char* path : {"@introduceDomain", "@releaseDomain", "@releaseDomain/5"}) {
     EXPECT_EQ(client_.ask(kWatch, {path, "domlist"}), kOk);
     EXPECT_THAT(client_.drain(), ElementsAre(Event{path, "domlist"}));
@@ -252,7 +251,7 @@ TEST_F(WatchEvent, D18_K10_SpecialWatchesHaveTheirInitialEvent) {
   EXPECT_THAT(client_.drain(), ElementsAre(Event{"@releaseDomain", "depth"}));
 }
 
-TEST_F(WatchEvent, D20_WatchesDoNotSurviveARestart) {
+TEST_P(WatchEvent, D20_WatchesDoNotSurviveARestart) {
   VxenstoredProcess other({.parent_dir = "/dev/shm"});
   Client before(other.socket_path());
   ASSERT_EQ(before.watch("/a", "t"), kOk);

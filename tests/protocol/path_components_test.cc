@@ -53,5 +53,18 @@ TEST(BaseName, IsTheLastComponent) {
   EXPECT_EQ(base_name("@releaseDomain"), "@releaseDomain");
 }
 
+TEST(CommonAncestor, ComparesWholeComponents) {
+  EXPECT_EQ(common_ancestor("/a/b/c", "/a/b/d"), "/a/b");
+  EXPECT_EQ(common_ancestor("/a/b/c", "/a/bc"), "/a");
+  EXPECT_EQ(common_ancestor("/a/b", "/a/bc"), "/a");
+  EXPECT_EQ(common_ancestor("/a/b", "/a/b/c"), "/a/b");
+  EXPECT_EQ(common_ancestor("/a/b/c", "/a/b"), "/a/b");
+  EXPECT_EQ(common_ancestor("/a/b", "/a/b"), "/a/b");
+  EXPECT_EQ(common_ancestor("/ab", "/ac"), "/");
+  EXPECT_EQ(common_ancestor("/", "/a"), "/");
+  EXPECT_EQ(common_ancestor("backend/vif/1", "backend/vbd/1"), "backend");
+  EXPECT_EQ(common_ancestor("device", "data"), "");
+}
+
 }  // namespace
 }  // namespace vxs::protocol

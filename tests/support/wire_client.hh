@@ -20,6 +20,10 @@ class WireClient : public FrameClient {
   // Whether the daemon closed the connection, waiting at most `timeout`.
   bool closed_by_peer(std::chrono::milliseconds timeout);
 
+ protected:
+  // For subclasses that replace the socket with another transport.
+  WireClient() = default;
+
  private:
   bool fill(Deadline deadline) override;
 

@@ -22,7 +22,8 @@ namespace {
 
 /// A line of CONTROL vxs-watches (daemon/server/control_watches.hh).
 struct Watcher {
-  std::uint64_t connection = 0, pid = 0, sent = 0, merged = 0, dropped = 0, unread = 0;
+  std::uint64_t connection = 0, pid = 0, sent = 0, merged = 0, coalesced = 0, dropped = 0,
+                unread = 0;
   DomId domid = 0;
   bool is_below = false;
   std::string path, token, command;
@@ -51,6 +52,7 @@ Watcher parse_watcher(const std::vector<std::string_view>& fields) {
           .pid = number_in(text(2)),
           .sent = number_in(text(3)),
           .merged = number_in(text(4)),
+          .coalesced = number_in(text(11)),
           .dropped = number_in(text(5)),
           .unread = number_in(text(6)),
           .domid = reader::whole_number<DomId>(text(1)).value_or(0),
@@ -109,8 +111,8 @@ void print_line(Output& out, const Watcher& watcher) {
   Line line(out);
   line.write(Colour::kCyan, fmt::format("{:<20} ", on_one_line(watcher.who)));
   line.write(watcher.dropped == 0 ? Colour::kNone : Colour::kRed,
-             fmt::format("{:>8} {:>7} {:>7} {:>7}  ", watcher.sent, watcher.merged, watcher.dropped,
-                         watcher.unread));
+             fmt::format("{:>8} {:>7} {:>9} {:>7} {:>7}  ", watcher.sent, watcher.merged,
+                         watcher.coalesced, watcher.dropped, watcher.unread));
   line.write(Colour::kNone, watcher.path);
   line.write(Colour::kDim, "  " + display_value(watcher.token));
   out.write("\n");
@@ -127,6 +129,7 @@ Json watcher_json(const Watcher& watcher) {
   json["hears"] = watcher.is_below ? "removal" : "changes";
   json["delivered"] = watcher.sent;
   json["merged"] = watcher.merged;
+  json["coalesced"] = watcher.coalesced;
   json["dropped"] = watcher.dropped;
   json["unread"] = watcher.unread;
   return json;
@@ -161,7 +164,7 @@ int run(Context& context, const WatchesOptions& options) {
   if (!context.json()) {
     Line(context.out)
         .write(Colour::kBold,
-               "who                   events  merged dropped  unread  path and token");
+               "who                   events  merged coalesced dropped  unread  path and token");
     context.out.write("\n");
   }
   bool is_below = false;

@@ -193,7 +193,8 @@ void add_quotas(CLI::App& app, Config& config) {
   add_named_quota(app, "-q,--quota-soft", "Warn in the log above this value: " + quota_names(true),
                   true, config);
   add_value(app, "-w,--timeout", "NAME=SECONDS",
-            "watch-event: how long a watch event waits for a guest that takes none (default 20, 0 "
+            "watch-event: how long a guest may read nothing before its watch events expire "
+            "(default 20, 0 "
             "for ever); update: how long the new program of a live update may take (default 10)",
             [&](const std::string& text) {
               const auto [name, value] = assignment_or_throw("-w,--timeout", text, kSecondsMax);

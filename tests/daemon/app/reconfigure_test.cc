@@ -165,10 +165,10 @@ TEST_F(Reconfigure, D15_EventsExpireAfterTheNewTime) {
   std::vector<daemon::Connection*> dirty;
   server.delivery().take_dirty_rings(dirty);  // the ring was full
   (void)server.tick();
-  EXPECT_EQ(server.delivery().expired_events(), 0U);
+  EXPECT_EQ(server.delivery().backpressure().losses().expired, 0U);
   take("[timeout]\nwatch-event = 5\n");
   (void)server.tick();
-  EXPECT_EQ(server.delivery().expired_events(), 1U);
+  EXPECT_EQ(server.delivery().backpressure().losses().expired, 1U);
 }
 
 TEST_F(Reconfigure, TheJournalsBudgetOnlyGrows) {

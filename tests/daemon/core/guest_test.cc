@@ -303,17 +303,23 @@ TEST_F(Guest, Transactions_B12_AreTheConnectionsOwn) {
   EXPECT_EQ(server.branch_count(), 1U);
 }
 
-TEST_F(Guest, Events_A14_AConnectionThatReadsNoneGetsOneMoreForEachWatchAndStays) {
+TEST_F(Guest, Events_A14_StalledClientStaysConnectedAndItsQueueIsCoalescedAtTheLimit) {
   watch(dom0, "/big");
   auto& idle = connect();
   const std::string token(3000, 't');
   ASSERT_EQ(call(idle, wire::kWatch, zstrings({"/big", token})), "OK");
+  EXPECT_EQ(write(dom0, "/big/first", ""), "OK");
+  clock.now_us += 1'000'000;
+  (void)server.tick();
   for (int i = 0; i < 8000; ++i) {
     EXPECT_EQ(write(dom0, "/big/n" + std::to_string(i), ""), "OK");
+    ASSERT_FALSE(dom0.is_backed_up());
+    ASSERT_LE(idle.outbox.unsent_event_bytes(), 16U << 20);
   }
   EXPECT_TRUE(idle.ready());
-  EXPECT_LE(idle.outbox.unsent_event_bytes(), (16U << 20) + 4096);
-  EXPECT_EQ(take(idle).back(), "event /big " + token) << "which says that it is to read anew";
+  const Texts events = take(idle);
+  EXPECT_EQ(events.front(), "event /big " + token);
+  EXPECT_EQ(events.back(), "event /big/n7999 " + token);
   EXPECT_EQ(write(dom0, "/big/n1", "x"), "OK");
   EXPECT_THAT(take(idle), ElementsAre("event /big/n1 " + token)) << "it is up to date";
 }

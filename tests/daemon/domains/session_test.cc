@@ -76,7 +76,7 @@ TEST_F(Session, F3_ResetDropsWhatTheSessionHad) {
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"/a", "t"})), "OK");
 }
 
-TEST_F(Session, A14_ARingThatReadsNothingLosesEventsAndStays) {
+TEST_F(Session, A14_RingThatReadsNothingHasABoundedQueueAndStaysConnected) {
   daemon::Connection& fast = ring(6);
   EXPECT_EQ(call(dom0, wire::kWatch, zstrings({"/", "t"})), "OK");
   EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({"/", "b0"})), "OK");
@@ -86,9 +86,9 @@ TEST_F(Session, A14_ARingThatReadsNothingLosesEventsAndStays) {
     ASSERT_EQ(write(fast, path, ""), "OK");
     ASSERT_EQ(call(fast, wire::kRm, zstrings({path})), "OK");
     (void)take(dom0);
+    ASSERT_LE(guest.outbox.unsent_event_bytes(), 100'000U);
   }
-  EXPECT_LT(guest.outbox.unsent_event_bytes(), 104'000U);
-  EXPECT_GT(guest.outbox.unsent_event_bytes(), 96'000U);
+  EXPECT_EQ(take(guest).front(), "event / t");
   EXPECT_FALSE(guest.is_closing());
 }
 

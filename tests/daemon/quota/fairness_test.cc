@@ -54,8 +54,7 @@ TEST_F(Fairness, Outstanding_G5_OwnEventsAndInitialEventsDoNotCount) {
   EXPECT_EQ(level(guest, Quota::kOutstanding).now, 0U);
 }
 
-// Bug: dom0's client was closed, since a guest could write faster than it read.
-TEST_F(Fairness, Bug_G5_ASocketThatDoesNotReadHoldsTheWriterAndThenHearsOfEachWatchOnce) {
+TEST_F(Fairness, Bug_G5_StalledSocketThrottlesTheWriterUntilTheTimeoutAndLosesNothing) {
   allow_everybody("/shared");
   auto& idle = connect();
   for (const char* path : {"/shared", "/other"}) {
@@ -76,7 +75,10 @@ TEST_F(Fairness, Bug_G5_ASocketThatDoesNotReadHoldsTheWriterAndThenHearsOfEachWa
   pass(200'000);
   EXPECT_TRUE(guest.ready());
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(write_if_ready(guest, "/shared/again", ""));
-  EXPECT_THAT(take(idle), ElementsAre("event /shared /shared", "event /other /other"));
+  Texts expected;
+  for (int i = 0; i < 20; ++i) expected.push_back(fmt::format("event /shared/{} /shared", i));
+  expected.emplace_back("event /shared/again /shared");
+  EXPECT_EQ(take(idle), expected);
   EXPECT_FALSE(idle.is_closing());
   ASSERT_TRUE(write_if_ready(guest, "/shared/x", ""));
   EXPECT_THAT(take(idle), ElementsAre("event /shared/x /shared")) << "it is up to date";
@@ -107,16 +109,14 @@ TEST_F(Fairness, Bug_G6_ARingThatTakesNothingForASecondHoldsNobody) {
   pass(200'000);
   for (; written < 5000; ++written) ASSERT_TRUE(write_on()) << written;
   const auto memory = static_cast<std::size_t>(level(stuck, Quota::kMemory).now);
-  EXPECT_LE(memory, 2'621'440U / 4 + 4096) << "what others cause fills a quarter";
+  EXPECT_LE(memory, 64U * 1024 + 4096);
   // It reads again, and is waited for again.
   (void)take(stuck);
   for (written = 0; write_on(); ++written) ASSERT_LT(written, 20);
   check();
 }
 
-// Bug: the event of a watch that was queued already was merged into the summary's, left before it,
-// and the client heard of nothing any more.
-TEST_F(Fairness, Bug_G5_WhoHasReadASummaryHearsOfTheNextChange) {
+TEST_F(Fairness, Bug_G5_SlowGuestReceivesEveryEventFromDom0) {
   auto& slow = make_guest(6);
   allow_everybody("/shared");
   ASSERT_EQ(watch(slow, "/shared", "t"), "OK");
@@ -125,12 +125,13 @@ TEST_F(Fairness, Bug_G5_WhoHasReadASummaryHearsOfTheNextChange) {
   for (int i = 0; i < 600; ++i) {
     ASSERT_EQ(write(dom0, "/shared/" + std::to_string(i), ""), "OK");
   }
-  EXPECT_EQ(take(slow).back(), "event /shared t");
+  const Texts events = take(slow);
+  ASSERT_EQ(events.size(), 601U);
+  EXPECT_EQ(events.back(), "event /shared/599 t");
   ASSERT_EQ(write(dom0, "/shared/x", ""), "OK");
   EXPECT_THAT(take(slow), ElementsAre("event /shared/x t"));
 }
 
-// Bug: a client with more than 500 watches got a summary instead of each single change.
 TEST_F(Fairness, Bug_G5_WhoHasManyWatchesHearsOfASingleChangeAtEachOfThem) {
   constexpr std::size_t kWatches = 600;
   auto& reader = make_guest(6);
@@ -188,12 +189,12 @@ TEST_F(Fairness, Events_D15_ExpireAfter20SecondsAndTheWriterGoesOn) {
   server.delivery().take_dirty_rings(rings);  // the ring was full
   clock.now_us += 19'900'000;
   (void)server.tick();
-  EXPECT_EQ(server.delivery().expired_events(), 0U);
+  EXPECT_EQ(server.delivery().backpressure().losses().expired, 0U);
   clock.now_us += 200'000;
   server.delivery().take_dirty_rings(rings);
   (void)server.tick();
   EXPECT_TRUE(guest.ready());
-  EXPECT_EQ(server.delivery().expired_events(), 20U);
+  EXPECT_EQ(server.delivery().backpressure().losses().expired, 20U);
   EXPECT_TRUE(stuck.outbox.empty());
   check();
 }

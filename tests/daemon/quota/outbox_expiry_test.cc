@@ -21,9 +21,10 @@ class OutboxQuota : public testing::Test {
   void reply(std::string_view payload, Cause cause = {}, Seq required = 0) {
     outbox.append_reply(reply_header(payload.size()), payload, required, std::move(cause));
   }
-  bool event(std::string_view path, std::int64_t at, Cause cause = {}, Seq required = 0) {
-    return outbox.append_event(path, "t",
-                               {.required = required, .cause = std::move(cause), .queued_us = at});
+  bool event(std::string_view path, std::int64_t at, const Cause& cause = {}, Seq required = 0) {
+    const bool added = outbox.append_event(path, "t", {.required = required, .queued_us = at});
+    if (added && cause) outbox.hold(cause, at);
+    return added;
   }
   Cause request() { return std::make_shared<RequestInFlight>(other); }
   std::vector<std::string> texts() {
@@ -85,15 +86,14 @@ TEST_F(OutboxQuota, D15_EventsExpireAtTheirTimeAndRepliesNever) {
   EXPECT_EQ(outbox.expire(99), 0U);
   EXPECT_EQ(outbox.expire(100), 1U);
   EXPECT_EQ(texts(), (Texts{"first", "/young", "second"}));
-  EXPECT_EQ(outstanding(), 1U);
   EXPECT_EQ(charged(), outbox.unsent());
   EXPECT_EQ(outbox.expire(1000), 1U);
-  EXPECT_EQ(outstanding(), 0U);
   EXPECT_EQ(texts(), (Texts{"first", "second"}));
   EXPECT_EQ(outbox.oldest_event_us(), std::nullopt);
   EXPECT_EQ(outbox.unsent_event_bytes(), 0U);
   EXPECT_EQ(charged(), outbox.unsent());
   outbox.sent(outbox.sendable().size());
+  EXPECT_EQ(outstanding(), 0U);
   EXPECT_EQ(charged(), 0U);
 }
 
@@ -138,8 +138,9 @@ TEST_F(OutboxQuota, Bug_D15_AHalfSentEventHoldsNoRequestForEver) {
   outbox.sent(1);
   EXPECT_EQ(outbox.expire(0), 0U);
   EXPECT_EQ(outstanding(), 2U);
-  EXPECT_EQ(outbox.expire(100), 0U);
-  EXPECT_EQ(outstanding(), 1U);
+  EXPECT_EQ(outbox.held_since(), 1);
+  outbox.release_holds();
+  EXPECT_EQ(outstanding(), 0U);
   EXPECT_EQ(outbox.sendable().size(), whole - 1) << "its bytes stay";
   EXPECT_EQ(charged(), whole);
   outbox.sent(whole - 1);
@@ -150,7 +151,8 @@ TEST_F(OutboxQuota, Bug_D15_AHalfSentEventHoldsNoRequestForEver) {
 TEST_F(OutboxQuota, D14_AnExpiredEventIsQueuedAnew) {
   EXPECT_TRUE(event("/a", 1));
   EXPECT_FALSE(event("/a", 2));  // merged
-  EXPECT_EQ(outbox.expire(1), 1U);
+  EXPECT_EQ(outbox.expire(1), 0U) << "the merged event is younger";
+  EXPECT_EQ(outbox.expire(2), 1U);
   EXPECT_TRUE(event("/a", 3));
   EXPECT_EQ(texts(), (Texts{"/a"}));
 }

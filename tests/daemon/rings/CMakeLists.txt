@@ -10,3 +10,8 @@ vxs_test(daemon_kept_rings_test
 vxs_test(daemon_kept_rings_step_test
   SOURCES kept_step_test.cc
   LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 600 LABELS crash)
+
+# The rule for watch events, against a reference model.
+vxs_test(daemon_event_model_test
+  SOURCES event_model_test.cc
+  LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 300)

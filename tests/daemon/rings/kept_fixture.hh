@@ -3,7 +3,9 @@
 #pragma once
 
 #include <gtest/gtest.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -24,6 +26,7 @@
 #include "daemon/server/server.hh"
 #include "daemon/transport/ring_server.hh"
 #include "daemon/transport/sessions.hh"
+#include "daemon/transport/socket_server.hh"
 #include "store/env.hh"
 #include "tests/daemon/core/core_fixture.hh"
 #include "tests/daemon/session/support.hh"
@@ -139,7 +142,9 @@ class KeptRingTest : public testing::Test {
           domains(0, {}),
           head(test.stats, test.perms, std::move(tree), journal.last_seq()),
           rings(loop, test.xen),
-          server({.first_connection = test.report.last_connection + 1, .run = ++test.runs_},
+          server({.first_connection = test.report.last_connection + 1,
+                  .run = ++test.runs_,
+                  .max_event_bytes = test.max_event_bytes_},
                  journal, test.clock, head, domains, observer,
                  daemon::Xen{.hypervisor = &test.xen, .rings = &rings}) {}
     DeadlyJournal journal;
@@ -151,14 +156,17 @@ class KeptRingTest : public testing::Test {
     daemon::RingBeginnings beginnings;
     daemon::RingServer rings;
     daemon::Server server;
+    std::unique_ptr<daemon::SocketServer> sockets;
   };
 
-  KeptRingTest() {
+  explicit KeptRingTest(const daemon::SessionArea::Options& area_options = kArea,
+                        std::size_t max_event_bytes = daemon::ServerOptions().max_event_bytes)
+      : max_event_bytes_(max_event_bytes) {
     char name[] = "/dev/shm/vxs-kept-rings-XXXXXX";
     directory_ = ::mkdtemp(name);
     pages_[0] = xen.add_domain(0, kDom0Port).page;
     xen.own_port = kDom0Port;
-    auto area = daemon::test::make_area(kArea);
+    auto area = daemon::test::make_area(area_options);
     area_fd_ = process::Descriptor(::dup(area->fd()));
     open(std::move(area));
   }
@@ -172,7 +180,9 @@ class KeptRingTest : public testing::Test {
 
   // What the daemon's main program does at a start.
   void open(std::unique_ptr<daemon::SessionArea> area) {
-    auto kept = daemon::Sessions::over(std::move(area));
+    open(daemon::Sessions::over(std::move(area)));
+  }
+  void open(std::unique_ptr<daemon::Sessions> kept) {
     store::JournalOptions where;
     where.directory = directory_ + "/journal";
     where.segment_bytes = 1U << 20;
@@ -208,6 +218,9 @@ class KeptRingTest : public testing::Test {
     run->server.recover(report.system, *now, [this] { return run->rings.attach_own(0); });
     xen.drop_unclaimed();
     run->rings.resume();
+    run->sockets =
+        std::make_unique<daemon::SocketServer>(run->loop, run->server, listener_.get(), *run->kept);
+    run->sockets->resume(report);
     run->server.fire_again(replayed);
     run->server.clean_up_dead_domains();
     run->server.forget_lost_sessions();
@@ -226,7 +239,28 @@ class KeptRingTest : public testing::Test {
     die(descriptor_kept);
     start();
   }
-  void start() { open(daemon::test::adopt(area_fd_.get())); }
+  void start() {
+    if (sockets_.empty()) return open(daemon::test::adopt(area_fd_.get()));
+    supervisor::Inheritance inherited;
+    const auto keep = [&](const std::string& name, const process::Descriptor& fd) {
+      inherited.descriptors.push_back({.name = name, .fd = process::Descriptor(::dup(fd.get()))});
+    };
+    keep(daemon::kSessionAreaName, area_fd_);
+    for (std::size_t i = 0; i < sockets_.size(); ++i)
+      keep(supervisor::client_name(i + 1), sockets_[i]);
+    open(daemon::Sessions::open(nullptr, inherited).value());
+  }
+  // Returns the non-blocking client end of a new socket connection, which survives restart(). Its
+  // buffer is small, so that unread output stays in the daemon.
+  process::Descriptor connect_socket() {
+    int ends[2] = {-1, -1};
+    EXPECT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
+    const int buffer_bytes = 4096;
+    EXPECT_EQ(::setsockopt(ends[0], SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes), 0);
+    sockets_.emplace_back(ends[0]);
+    run->sockets->accepted(sockets_.size(), process::Descriptor(::dup(ends[0])));
+    return process::Descriptor(ends[1]);
+  }
   // An orderly end, and with the supervisor goes the session area.
   void stop(std::size_t most = 1U << 20) {
     run->rings.note_indices();
@@ -241,12 +275,14 @@ class KeptRingTest : public testing::Test {
   }
 
   void flush() {
-    const Seq released = run->server.log().released();
+    const Seq released = run->server.delivery().delivered_seq();
+    run->sockets->flush();
     run->rings.flush();
     run->kept->published(released);
   }
   void pass() {
     run->loop.run_once(true);
+    run->sockets->serve_backlog();
     run->rings.serve_backlog();
     run->server.end_of_pass();
     flush();
@@ -278,6 +314,7 @@ class KeptRingTest : public testing::Test {
     return guest;
   }
   support::RingGuest& guest(DomId domid) { return *guests_.at(domid); }
+  protocol::RingPageView dom0_page() { return protocol::RingPageView(pages_.at(0)->bytes.data()); }
   void signal(DomId domid) { xen.signal(domid, port_of(domid)); }
   daemon::Connection* connection(DomId domid) {
     const daemon::Domain* known = run->domains.find(domid);
@@ -385,6 +422,9 @@ class KeptRingTest : public testing::Test {
 
  private:
   std::unique_ptr<store::Env> env_ = store::make_posix_env();
+  const std::size_t max_event_bytes_;
+  const process::Descriptor listener_{::eventfd(0, 0)};  // never readable
+  std::vector<process::Descriptor> sockets_;  // the daemon's ends, as the supervisor keeps them
   std::string directory_;
   process::Descriptor area_fd_;
   std::map<DomId, std::unique_ptr<support::RingGuest>> guests_;

@@ -254,6 +254,22 @@ TEST_F(SavedRingBytes, WhoHasMostOnItsWayIsLeftOutFirst) {
   EXPECT_EQ(daemon::test::find_slot(*again, 2), nullptr);
 }
 
+TEST_F(SavedRingBytes, GuestsCannotDisplaceDom0) {
+  const auto area = make_area();
+  for (ConnectionId connection = 1; connection <= 6; ++connection) {
+    (void)add(*area, connection, 0, 1000, 0);
+  }
+  daemon::SessionSlot& dom0 =
+      *area->open_slot({.connection = 7, .kind = daemon::SessionKind::kRing, .peer = {}}).value();
+  ASSERT_TRUE(dom0.output().append(pattern(7, 8000)));
+  dom0.publish({.out_end = 8000});
+  const auto saved = daemon::save_rings(*area, 10'000);
+  EXPECT_GT(saved.left_out, 0U);
+  const auto again = make_area();
+  ASSERT_TRUE(daemon::restore_rings(saved.bytes, *again));
+  EXPECT_NE(daemon::test::find_slot(*again, 7), nullptr);
+}
+
 // Their checksum is the checkpoint's; but whatever they are, no access goes astray.
 TEST_F(SavedRingBytes, NonsenseIsRefusedOrHarmless) {
   const auto area = make_area();

@@ -1,0 +1,128 @@
+// The policy for watchers that read events more slowly than other clients cause them
+// (docs/architecture.md, "Slow watchers"; conformance D15, D16, G5, G6). In order of escalation:
+//
+// 1. Throttle the clients that cause the events.
+// 2. Coalesce the events of a flooding guest, and no others.
+// 3. At the watcher's memory limit, drop a guest's new events or coalesce a dom0 client's queue.
+//    Expire the events of a guest that has stopped reading.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "daemon/host/logging/rate_limiter.hh"
+#include "daemon/server/clock.hh"
+#include "daemon/server/connection.hh"
+#include "daemon/server/observer.hh"
+#include "daemon/server/watches.hh"
+
+namespace vxs::daemon {
+
+/// Events that were not delivered as fired, since the process started. For `CONTROL vxs-status`.
+struct EventLosses {
+  std::uint64_t expired = 0;    ///< left unread by a guest (D15)
+  std::uint64_t dropped = 0;    ///< too long (B9), or over the watcher's memory limit (D16)
+  std::uint64_t coalesced = 0;  ///< replaced by an event for an ancestor
+
+  /// A kind of loss that needs the administrator's attention, and its latest occurrence.
+  struct Incident {
+    std::uint64_t count = 0;
+    std::int64_t time_us = 0;  ///< wall clock
+    DomId domid = 0;
+    std::string watcher;  ///< Connection::describe()
+  };
+  /// Events lost at the memory limit of a dom0 client, or of a guest that does read its ring.
+  /// `domid` is the watcher's.
+  Incident missed;
+  /// How often guest `domid` flooded another domain's watcher.
+  Incident floods;
+};
+
+/// Main thread only. A watcher is a guest if its connection has an account.
+class Backpressure {
+ public:
+  /// Tells the transport to look at a connection again.
+  using Wake = std::function<void(Connection&)>;
+
+  /// All references must outlive this object. The last two parameters are those of ServerOptions.
+  Backpressure(const Watches::Connections& connections, Clock& clock, Observer& observer, Wake wake,
+               std::size_t max_event_bytes, std::int64_t watch_event_us);
+
+  /// Coalesces queued events where necessary. Returns whether `watcher` may be given another event
+  /// of `bytes` bytes from `source`. Amortised cost: proportional to `bytes`.
+  [[nodiscard]] bool make_room(Connection& watcher, EventSource source, std::size_t bytes);
+  /// Counts and logs an event for which make_room() failed.
+  void dropped(Connection& watcher);
+  /// Counts and logs an event that does not fit into a message (B9).
+  void too_long(Connection& watcher);
+  /// Call this after queueing an event. Throttles the client whose request fired it, if necessary.
+  /// `writer` is that client, or nullptr. `request` is set if the writer is a guest.
+  void queued(Connection& watcher, Connection* writer, const Cause& request);
+
+  /// Resumes the dom0 clients whose watchers have caught up. Call it once per loop iteration.
+  void resume_writers();
+  /// Detects stalled watchers and expires events. Call it several times a second.
+  void tick();
+  /// Call it when a connection's output is discarded, and before the connection is destroyed.
+  void forget(Connection& watcher);
+
+  void set_watch_event_us(std::int64_t timeout) noexcept { watch_event_us_ = timeout; }
+  [[nodiscard]] const EventLosses& losses() const noexcept { return losses_; }
+
+ private:
+  /// The state of a watcher that has had events since the last tick().
+  struct Backlog {
+    Connection* watcher = nullptr;
+    std::uint64_t position = 0;    ///< of its outbox at `progress_us`
+    std::int64_t progress_us = 0;  ///< when it was last seen to read
+    /// It kept a guest waiting for too long, and throttles no guest until it has read all events.
+    bool stalled = false;
+    /// It read nothing for a second, and throttles no dom0 client until it reads again.
+    bool idle = false;
+    /// Events dropped for a guest, while it is not yet known whether the guest reads its ring.
+    std::uint64_t dropped = 0;
+    std::uint64_t dropped_at = 0;  ///< the outbox's position at the first of them
+  };
+  /// Each kind of log line is written at most once in ten seconds.
+  enum class Warning : std::uint8_t { kFlood, kQuota, kQueueLimit, kExpired, kTooLong };
+
+  /// Finds or creates the watcher's Backlog, and updates its progress.
+  [[nodiscard]] Backlog& backlog_of(Connection& watcher);
+  /// Bytes until the watcher reaches its memory quota or the queue limit. May be negative.
+  [[nodiscard]] std::int64_t free_bytes(const Connection& watcher) const noexcept;
+  /// Whether the watcher's queue is long enough to throttle dom0 clients.
+  [[nodiscard]] bool is_congested(const Connection& watcher) const noexcept;
+  /// Coalesces the events of `guests`, of which the first is the largest.
+  void coalesce_flood(Connection& watcher, std::span<const EventSource> guests);
+  /// Coalesces the events of the largest guests that together have at least half of all.
+  void coalesce_largest(Connection& watcher);
+  void coalesce_host_events(Connection& watcher);
+  void release_stalled(Backlog& backlog, std::int64_t now_us);
+  void expire(const Backlog& backlog, std::int64_t now_us);
+  void classify_drops(Backlog& backlog);
+  /// Ends the throttling of dom0 clients by each watcher for which `done` returns true.
+  void unthrottle_if(const std::function<bool(const Backlog&)>& done);
+  void record(EventLosses::Incident& incident, std::uint64_t count, DomId domid,
+              const Connection& watcher);
+  void warn(Warning kind, std::string_view message);
+
+  const Watches::Connections& connections_;
+  Clock& clock_;
+  Observer& observer_;
+  const Wake wake_;
+  const std::size_t max_event_bytes_;
+  std::int64_t watch_event_us_;
+  std::map<ConnectionId, Backlog> backlogs_;
+  /// Pairs of a watcher, which has a Backlog, and a dom0 client that waits for it.
+  std::set<std::pair<ConnectionId, ConnectionId>> throttled_;
+  EventLosses losses_;
+  logging::RateLimiter limiter_;
+};
+
+}  // namespace vxs::daemon

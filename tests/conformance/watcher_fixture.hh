@@ -1,0 +1,60 @@
+// Runs a watch test once for each kind of dom0 watcher: a socket client and the kernel's ring.
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <string>
+
+#include "tests/conformance/fixture.hh"
+#include "tests/support/fake_guest.hh"
+#include "tests/support/fake_machine.hh"
+
+namespace vxs::conformance {
+
+/// A client on dom0's ring. There is only one ring, so it first removes the previous test's state.
+class Dom0RingClient final : public Client {
+ public:
+  explicit Dom0RingClient(FakeMachine& machine) : ring_(machine.machine(), 0) {
+    (void)ring_.call(kResetWatches, zstrings({""}));
+  }
+  /// Leaves no partly read message for the next client.
+  ~Dom0RingClient() override { EXPECT_NO_THROW((void)ring_.call(kResetWatches, zstrings({""}))); }
+
+  void send_bytes(std::string_view bytes) override { ring_.send_bytes(bytes); }
+
+ private:
+  bool fill(Deadline deadline) override {
+    using std::chrono::milliseconds;
+    const auto left = std::chrono::ceil<milliseconds>(deadline - std::chrono::steady_clock::now());
+    const auto frame = ring_.receive(std::max(left, milliseconds(0)));
+    if (frame) arrived(encode(*frame));
+    return frame.has_value();
+  }
+
+  FakeGuest ring_;
+};
+
+class WatcherTest : public Conformance, public testing::WithParamInterface<std::string> {
+ public:
+  static void SetUpTestSuite() {
+    machine_ = std::make_unique<FakeMachine>();
+    start_daemon({.machine = machine_->dir()});
+  }
+  static void TearDownTestSuite() {
+    Conformance::TearDownTestSuite();
+    machine_.reset();
+  }
+  static auto transports() { return testing::Values("socket", "ring"); }
+  static std::string name(const testing::TestParamInfo<std::string>& info) { return info.param; }
+
+ private:
+  static inline std::unique_ptr<FakeMachine> machine_;
+  const std::unique_ptr<Client> owned_ = GetParam() == "ring"
+                                             ? std::make_unique<Dom0RingClient>(*machine_)
+                                             : std::make_unique<Client>(connect());
+
+ protected:
+  Client& client_ = *owned_;
+};
+
+}  // namespace vxs::conformance

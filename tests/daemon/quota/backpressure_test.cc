@@ -1,0 +1,296 @@
+// Slow watchers: throttling, coalescing, expiry and memory limits (daemon/server/backpressure.hh).
+// tests/daemon/rings/event_model_test.cc checks the same rule on random workloads.
+#include <algorithm>
+
+#include "tests/daemon/quota/quota_fixture.hh"
+#include "tests/support/cpu_time.hh"
+
+namespace vxs::test {
+namespace {
+
+using config::Quota;
+using daemon::Connection;
+using testing::Contains;
+using testing::Each;
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+using testing::IsSupersetOf;
+using testing::StartsWith;
+
+constexpr std::size_t kQueueLimit = 1U << 20;
+constexpr std::int64_t kSecond = 1'000'000;
+
+class SlowWatcher : public QuotaTest {
+ protected:
+  SlowWatcher() : QuotaTest(FakeJournal::Mode::kImmediate, {.max_event_bytes = kQueueLimit}) {}
+
+  void SetUp() override {
+    ASSERT_EQ(write(dom0, "/shared", ""), "OK");
+    ASSERT_EQ(set_perms(dom0, "/shared", {"b0"}), "OK");
+  }
+
+  Connection& dom0_ring() {
+    daemon::Connection::Peer peer;
+    peer.id = 77;
+    peer.ring = true;
+    return with_output(server.add_connection(std::move(peer)));
+  }
+  Connection& watching(Connection& watcher, const std::string& path = "/shared") {
+    EXPECT_EQ(watch(watcher, path, "t"), "OK");
+    return watcher;
+  }
+  /// A name that makes each event about 250 bytes long.
+  static std::string long_name(int number) {
+    return std::to_string(number) + std::string(200, 'n');
+  }
+  /// Writes `count` nodes below `directory` in one transaction, and queues all of its events.
+  void flood(Connection& writer, const std::string& directory, int count = 700) {
+    const auto id = start(writer);
+    for (int i = 0; i < count; ++i) {
+      const auto path = fmt::format("{}/{}/{}/{}", directory, i % 10, i / 10 % 10, long_name(i));
+      ASSERT_EQ(write(writer, path, "", id), "OK");
+    }
+    begin(writer, wire::kTransactionEnd, zstrings({"T"}), id);
+    server.delivery().finish_events();
+    ASSERT_THAT(take(writer), Contains("OK"));
+  }
+  void advance(std::int64_t time_us) {
+    clock.now_us += time_us;
+    (void)server.tick();
+  }
+  static void read_one(Connection& watcher) {
+    watcher.outbox.sent(protocol::decode_frame(watcher.outbox.sendable()).consumed);
+  }
+  const daemon::EventLosses& losses() { return server.delivery().backpressure().losses(); }
+};
+
+TEST_F(SlowWatcher, D15_EventsForDom0NeverExpire) {
+  for (Connection* watcher : {&dom0_ring(), &connect()}) {
+    watching(*watcher);
+    ASSERT_EQ(write(dom0, "/shared/device", ""), "OK");
+    ASSERT_EQ(write(guest, "/shared/state", "4"), "OK");
+    for (int i = 0; i < 100; ++i) advance(kSecond);
+    EXPECT_THAT(take(*watcher), ElementsAre("event /shared/device t", "event /shared/state t"));
+    ASSERT_EQ(call(*watcher, wire::kResetWatches, ""), "OK");
+  }
+  EXPECT_EQ(losses().expired, 0U);
+}
+
+TEST_F(SlowWatcher, D15_EventsDoNotExpireWhileTheGuestKeepsReading) {
+  auto& driver = watching(make_guest(7));
+  flood(guest, "/shared/front", 100);
+  ASSERT_EQ(write(dom0, "/shared/device", ""), "OK");
+  for (int i = 0; i < 100; ++i) {
+    advance(kSecond);
+    read_one(driver);
+  }
+  EXPECT_THAT(take(driver), ElementsAre("event /shared/device t"));
+}
+
+TEST_F(SlowWatcher, D15_ExpiryIsLoggedButIsNotAHostProblem) {
+  auto& stalled = watching(make_guest(7));
+  ASSERT_EQ(write(dom0, "/shared/a", ""), "OK");
+  advance(21 * kSecond);
+  EXPECT_THAT(take(stalled), IsEmpty());
+  EXPECT_EQ(losses().expired, 1U);
+  EXPECT_EQ(losses().missed.count, 0U);
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("has not read its ring for 20 s")));
+}
+
+TEST_F(SlowWatcher, G5_FloodIsReplacedByItsDeepestCommonAncestorAndOtherEventsStay) {
+  auto& neighbour = make_guest(6);
+  int round = 0;
+  for (Connection* watcher : {&dom0_ring(), &connect(), &make_guest(7)}) {
+    watching(*watcher);
+    // dom0's first event is identical to one of the flood's.
+    const std::string contested = "/shared/5/state/0/0/" + long_name(0);
+    flood(guest, "/shared/5/state", 2);
+    ASSERT_EQ(write(dom0, contested, ""), "OK");
+    ASSERT_EQ(write(neighbour, "/shared/6/a", ""), "OK");
+    flood(guest, "/shared/5/state");
+    ASSERT_EQ(write(dom0, "/shared/device", ""), "OK");
+    ASSERT_EQ(write(neighbour, "/shared/6/b", ""), "OK");
+    EXPECT_LT(watcher->outbox.unsent(), 70U * 1024);
+
+    Texts events = take(*watcher);
+    EXPECT_EQ(events.front(), "event /shared/5/state t");
+    EXPECT_EQ(events[1], "event " + contested + " t");
+    std::erase_if(events,
+                  [](const auto& text) { return text.starts_with("event /shared/5/state"); });
+    EXPECT_THAT(events, ElementsAre("event /shared/6/a t", "event /shared/device t",
+                                    "event /shared/6/b t"));
+    EXPECT_GE(losses().floods.count, static_cast<std::uint64_t>(++round));
+    EXPECT_EQ(losses().floods.domid, 5);
+    EXPECT_EQ(losses().floods.watcher, watcher->describe());
+    ASSERT_EQ(call(*watcher, wire::kResetWatches, ""), "OK");
+  }
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 causes them faster")));
+  EXPECT_EQ(losses().missed.count + losses().dropped, 0U);
+  check();
+}
+
+TEST_F(SlowWatcher, G5_WatchesThatShareATokenAreCoalescedSeparatelyAndStayRelative) {
+  auto& driver = make_guest(7);
+  ASSERT_EQ(set_perms(dom0, "/local/domain/7", {"b7"}), "OK");
+  watching(watching(driver, "a"), "b");
+  flood(guest, "/local/domain/7/a/deep", 200);
+  flood(guest, "/local/domain/7/b", 200);
+  const Texts events = take(driver);
+  EXPECT_THAT(events, IsSupersetOf({"event a/deep t", "event b t"}));
+  EXPECT_THAT(events, Each(testing::AnyOf(StartsWith("event a/deep"), StartsWith("event b"))));
+}
+
+TEST_F(SlowWatcher, G5_CoalescingDoesNotEndTheThrottling) {
+  auto& watcher = watching(connect());
+  for (int i = 0; i < 20; ++i) flood(guest, "/shared/front", 300);
+  EXPECT_FALSE(guest.ready());
+  (void)take(watcher);
+  EXPECT_TRUE(guest.ready());
+}
+
+TEST_F(SlowWatcher, G6_OtherClientsEventsDoNotBlockTheWatchersRequests) {
+  auto& kernel = watching(dom0_ring());
+  flood(dom0, "/shared/devices", 1500);
+  EXPECT_GT(kernel.outbox.unsent(), daemon::kMaxUnsent);
+  EXPECT_FALSE(kernel.is_backed_up());
+}
+
+TEST_F(SlowWatcher, D16_FloodsMakeRoomForOtherEventsWithinASmallQuota) {
+  auto& driver = watching(make_guest(7));
+  set_quota(7, "memory", 20'000);
+  Texts expected;
+  for (DomId domid = 10; domid < 20; ++domid) {
+    flood(make_guest(domid), fmt::format("/shared/{}", domid), 100);
+    const std::string device = "/shared/device/" + long_name(domid);
+    ASSERT_EQ(write(dom0, device, ""), "OK");
+    ASSERT_EQ(write(guest, fmt::format("/shared/5/{}", domid), ""), "OK");
+    expected.push_back("event " + device + " t");
+    expected.push_back(fmt::format("event /shared/5/{} t", domid));
+    EXPECT_TRUE(driver.account->fits(Quota::kMemory, 5000)) << "the driver domain can still write";
+  }
+  EXPECT_THAT(take(driver), IsSupersetOf(expected));
+  EXPECT_EQ(losses().dropped, 0U);
+  check();
+}
+
+TEST_F(SlowWatcher, D16_DropsAreAHostProblemOnlyIfTheGuestReadsItsRing) {
+  auto& driver = watching(make_guest(7));
+  set_quota(7, "memory", 20'000);
+  flood(dom0, "/shared/first", 100);
+  const std::uint64_t unread = losses().dropped;
+  EXPECT_GT(unread, 0U);
+  EXPECT_LE(level(driver, Quota::kMemory).highest, 20'000U);
+  advance(2 * kSecond);
+  (void)take(driver);
+  advance(kSecond);
+  EXPECT_EQ(losses().missed.count, 0U);
+  EXPECT_EQ(level(driver, Quota::kMemory).refused, 0U);
+
+  flood(dom0, "/shared/second", 100);
+  (void)take(driver);
+  advance(kSecond / 4);
+  EXPECT_EQ(losses().missed.count, losses().dropped - unread);
+  EXPECT_EQ(losses().missed.domid, 7);
+  EXPECT_THAT(observer.warnings, Contains(HasSubstr("memory quota exceeded")));
+}
+
+TEST_F(SlowWatcher, A14_Dom0WatcherThatReadsThrottlesDom0WritersAndLosesNothing) {
+  auto& watcher = watching(connect());
+  std::size_t read = 0;
+  for (int i = 0; i < 10'000; ++i) {
+    for (; dom0.is_backed_up(); ++read) {
+      read_one(watcher);
+      advance(kSecond / 2);
+      server.end_of_pass();
+    }
+    ASSERT_EQ(write(dom0, fmt::format("/shared/{}/{}", i % 100, long_name(i)), ""), "OK");
+  }
+  EXPECT_GT(read, 0U);
+  EXPECT_EQ(read + take(watcher).size(), 10'000U);
+  EXPECT_EQ(losses().coalesced + losses().dropped, 0U);
+}
+
+TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit) {
+  auto& kernel = watching(dom0_ring());
+  flood(dom0, "/shared/devices/a", 3000);
+  EXPECT_TRUE(dom0.is_backed_up());
+  advance(kSecond);
+  EXPECT_FALSE(dom0.is_backed_up());
+  flood(dom0, "/shared/devices/b", 3000);
+  EXPECT_FALSE(dom0.is_backed_up());
+  EXPECT_LE(kernel.outbox.unsent(), kQueueLimit);
+  EXPECT_EQ(take(kernel).front(), "event /shared/devices t");
+  EXPECT_GT(losses().missed.count, 3000U);
+  EXPECT_THAT(control({"vxs-status"}), HasSubstr("missed-events-watcher: dom0 connection 77\n"));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("it has stopped reading")));
+}
+
+TEST_F(SlowWatcher, A14_ClosingTheWatcherReleasesWriters) {
+  auto& watcher = watching(connect());
+  flood(dom0, "/shared/devices", 3000);
+  ASSERT_TRUE(dom0.is_backed_up());
+  server.remove_connection(watcher);
+  EXPECT_FALSE(dom0.is_backed_up());
+}
+
+TEST_F(SlowWatcher, G5_GuestsNeverThrottleDom0) {
+  watching(make_guest(7));
+  flood(dom0, "/shared/devices", 3000);
+  EXPECT_FALSE(dom0.is_backed_up());
+}
+
+// A queue that coalescing cannot shrink must not be rewritten for each event.
+TEST_F(SlowWatcher, G7_FloodCostsTheSameBehindALongQueue) {
+  auto& watcher = watching(make_guest(7));
+  const auto cost = [&] {
+    return cpu_us([&] {
+      for (int i = 0; i < 5; ++i) flood(guest, "/shared/front");
+    });
+  };
+  const auto behind_nothing = cost();
+  (void)take(watcher);
+  set_quota(7, "memory", 800'000);
+  flood(dom0, "/shared/devices", 4000);
+  EXPECT_LT(cost(), 10 * behind_nothing);
+}
+
+// With --durability disk, output waits until its record is durable.
+class SlowJournal : public CoreTest {
+ protected:
+  SlowJournal() : CoreTest(FakeJournal::Mode::kLater) {}
+
+  void durable(Connection& client, std::uint32_t type, std::string_view payload) {
+    begin(client, type, payload);
+    journal.make_safe(journal.last_seq());
+    server.end_of_pass();
+    (void)take(client);
+  }
+};
+
+TEST_F(SlowJournal, G7_RecordIsNotDeliveredWhileItsLastEventsWaitBehindALaterRecord) {
+  auto& dom0 = connect();
+  auto& watcher = connect();
+  domains.apply(store::DomainKnown{.domid = 5});
+  auto& guest = with_output(server.add_connection(
+      {.id = 99, .caller = {.domid = 5, .privileged = false}, .command = {}, .ring = true}));
+  durable(dom0, wire::kSetPerms, zstrings({"/", "b0"}));
+  durable(watcher, wire::kWatch, zstrings({"/", "t"}));
+  const auto id = start(guest);
+  for (int i = 0; i < 250; ++i) ASSERT_EQ(write(guest, fmt::format("/n/{}", i), "", id), "OK");
+  begin(guest, wire::kTransactionEnd, zstrings({"T"}), id);
+  const Seq transaction = journal.last_seq();
+  journal.make_safe(transaction);
+  server.end_of_pass();
+  ASSERT_TRUE(server.delivery().has_unreported());
+
+  begin(dom0, wire::kWrite, zstrings({"/later"}));
+  server.delivery().finish_events();
+  EXPECT_LT(server.end_of_pass(), transaction) << "a crash now must fire its events again";
+  journal.make_safe(journal.last_seq());
+  EXPECT_EQ(server.end_of_pass(), journal.last_seq());
+  EXPECT_EQ(take(watcher).size(), 251U);
+}
+
+}  // namespace
+}  // namespace vxs::test

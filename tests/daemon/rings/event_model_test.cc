@@ -1,0 +1,425 @@
+// Checks the rule for watch events (docs/architecture.md, "Slow watchers") against a reference
+// model, on random workloads with the real socket and ring transports and a simulated clock.
+//
+// Each round picks a reading speed for every watcher, and whether guests flood, dom0 writes in
+// bulk, a quota is small, time jumps or the daemon is killed. At the end of the round all watchers
+// catch up, and their events are compared with the model's. VXS_SEED=N runs another seed.
+#include <fmt/format.h>
+
+#include <random>
+
+#include "tests/daemon/rings/kept_fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using support::RingGuest;
+
+constexpr std::size_t kQueueLimit = 1U << 20;
+constexpr std::int64_t kTimeoutUs = daemon::ServerOptions().watch_event_us;
+constexpr std::int64_t kTickUs = 250'000;
+constexpr int kRounds = 24;
+constexpr DomId kDriver = 7;
+constexpr DomId kShortLived = 9;
+
+bool is_at_or_below(std::string_view path, std::string_view top) {
+  return path.starts_with(top) &&
+         (top == "/" || path.size() == top.size() || path[top.size()] == '/');
+}
+
+/// One client, on a ring or a socket. It never blocks.
+struct Client {
+  enum class Speed : std::uint8_t { kFast, kSlow, kStalled };
+  struct Watch {
+    std::string path;  ///< as sent, so possibly relative
+    std::string token;
+  };
+  struct Request {
+    std::string bytes;
+    std::vector<std::string> fires{};  ///< the paths that it changes
+  };
+  /// An event that the model prescribes.
+  struct Expected {
+    const Watch* watch;
+    std::string path;
+    const Client* writer;
+    std::int64_t time_us;
+    std::size_t received;  ///< how many events the watcher had received before
+  };
+
+  std::string name;
+  DomId domid = 0;
+  RingGuest* ring = nullptr;
+  process::Descriptor socket{};
+  std::vector<Watch> watches{};
+
+  std::deque<Request> requests{};
+  std::string unsent{};
+  std::string input{};
+  int unanswered = 0;
+  std::uint32_t next_tx = 1;
+  std::string last_batch{};
+  bool floods = false;  ///< in this round
+
+  Speed speed = Speed::kFast;
+  std::vector<Expected> expected{};
+  std::vector<std::pair<std::string, std::string>> received{};  ///< path and token
+
+  [[nodiscard]] bool busy() const { return !requests.empty() || unanswered != 0; }
+  [[nodiscard]] std::string home() const { return fmt::format("/local/domain/{}/", domid); }
+};
+
+class EventModel : public KeptRingTest, public testing::WithParamInterface<unsigned> {
+ protected:
+  EventModel()
+      : KeptRingTest({.slots = 32, .output_limit = 2 * kQueueLimit, .log_limit = 1U << 20},
+                     kQueueLimit) {}
+
+  void SetUp() override {
+    const char* const seed = std::getenv("VXS_SEED");
+    random_.seed(GetParam() + (seed == nullptr ? 0 : 1000 * std::stoul(seed)));
+    toolstack_.socket = connect_socket();
+    socket_.socket = connect_socket();
+    kernel_.ring = &kernel_ring_;
+    for (Client* client : clients_) {
+      if (client->domid != 0) client->ring = &introduce(client->domid);
+    }
+    for (const char* area : kAreas) queue(toolstack_, wire::kMkdir, zstrings({area}));
+    queue(toolstack_, wire::kMkdir, zstrings({"/front/shared"}));
+    settle();
+    // Some watches share a token, as xenconsoled's do.
+    socket_.watches = {{"/", "t"}, {"/front/2", "t"}, {"@introduceDomain", "t"}};
+    kernel_.watches = {{"backend", "t"}, {"/front", "t"}, {"@introduceDomain", "i"}};
+    driver_.watches = {{"backend", "b"}, {"/front/2", "f"}, {"/front/3", "f"}, {"/front/4", "f"}};
+    guest_.watches = {{"/front", "t"}};
+    for (Client* watcher : watchers_) {
+      for (const auto& watch : watcher->watches) {
+        queue(*watcher, wire::kWatch, zstrings({watch.path, watch.token}));
+        watcher->expected.push_back({&watch, watch.path, &toolstack_, clock.now_us, 0});  // B9
+      }
+    }
+    settle();
+    verify();
+  }
+
+  void play_round(int round) {
+    const bool bulk = round % 6 == 2;
+    const bool small_quota = round % 6 == 4;
+    // Events that survive a restart are not coalesced, so a restart uses up the memory limits that
+    // these two kinds of round test.
+    const bool kills = !bulk && !small_quota && chance(70);
+    const bool time_jumps = !bulk && chance(50);
+    bulk_ = bulk;
+    ASSERT_TRUE(run->server.lifecycle().set_quota(kDriver, config::Quota::kMemory,
+                                                  small_quota ? 60'000 : 2'621'440));
+    for (Client* watcher : watchers_) watcher->speed = static_cast<Client::Speed>(below(3));
+    for (Client* writer : {&flooder_, &other_flooder_}) writer->floods = !bulk && chance(75);
+    for (int i = 0; i < (bulk ? 20 : 3); ++i) {
+      for (Client* writer : clients_) plan(*writer);
+    }
+
+    for (int i = 0; i < 20'000 && writers_busy(); ++i) {
+      if (kills && !death.due() && below(150) == 0) death.in(static_cast<int>(below(300)));
+      if (kills && below(300) == 0) kill();
+      if (below(200) == 0) introduce_and_release();
+      if (time_jumps && below(200) == 0) pass_timeout();
+      step(bulk ? 5000 : 10'000);
+    }
+    ASSERT_FALSE(writers_busy()) << "a writer is throttled indefinitely";
+    death.in(-1);
+    if (time_jumps) pass_timeout();
+    stalled_until_us_ = clock.now_us;
+    settle();
+    verify();
+  }
+
+  // What the rounds exercised.
+  int exact_ = 0;
+  int coalesced_ = 0;
+  int expired_ = 0;
+
+ private:
+  static constexpr std::array kAreas = {"/front", "/local/domain/0/backend",
+                                        "/local/domain/7/backend"};
+
+  unsigned below(std::size_t limit) { return static_cast<unsigned>(random_() % limit); }
+  bool chance(unsigned percent) { return below(100) < percent; }
+
+  // --- the workload --------------------------------------------------------------
+
+  static void queue(Client& client, std::uint32_t type, std::string_view payload,
+                    std::uint32_t tx = 0, std::vector<std::string> fires = {}) {
+    client.requests.push_back({RingGuest::frame(type, payload, tx), std::move(fires)});
+  }
+
+  /// Queues a few single writes and one transaction that replaces the writer's previous batch.
+  void plan(Client& writer) {
+    if (!writer.watches.empty() && &writer != &driver_) return;
+    const bool large = writer.floods || (bulk_ && &writer == &toolstack_);
+    if (bulk_ && !large && chance(85)) return;
+    const std::string directory = fmt::format("{}/{}", kAreas[below(kAreas.size())], writer.domid);
+    const std::string batch = fmt::format("{}/{}", directory, ++batches_);
+    // Several writers cause these identical events.
+    for (const auto& path : {fmt::format("/front/shared/{}", below(3)), directory + "/state"}) {
+      queue(writer, wire::kWrite, zstrings({path}), 0, {path});
+    }
+
+    const std::uint32_t tx = writer.next_tx++;
+    std::vector<std::string> fires;
+    queue(writer, wire::kTransactionStart, zstrings({""}));
+    if (!writer.last_batch.empty()) {
+      queue(writer, wire::kRm, zstrings({writer.last_batch}), tx);
+      fires.push_back(writer.last_batch);
+    }
+    const unsigned count = large ? 150 + below(200) : 1 + below(4);
+    const std::string padding(large ? 300 : 0, 'p');
+    for (unsigned i = 0; i < count; ++i) {
+      fires.push_back(fmt::format("{}/{}/{}{}", batch, i / 4, i, padding));
+      queue(writer, wire::kWrite, zstrings({fires.back()}), tx);
+    }
+    queue(writer, wire::kTransactionEnd, zstrings({"T"}), tx, std::move(fires));
+    writer.last_batch = batch;
+  }
+
+  void introduce_and_release() {
+    death.in(-1);
+    expect_events("@introduceDomain", toolstack_);
+    introduce(kShortLived);
+    ASSERT_TRUE(run->server.lifecycle().release(kShortLived));
+  }
+
+  void pass_timeout() {
+    for (std::int64_t time_us = 0; time_us < kTimeoutUs + 2'000'000; time_us += kTickUs)
+      step(kTickUs);
+  }
+
+  void kill() {
+    ++deaths;
+    restart();
+  }
+
+  // --- the simulation --------------------------------------------------------------
+
+  void step(std::int64_t time_us) {
+    for (Client* client : clients_) send(*client);
+    const bool tick = clock.now_us / kTickUs != (clock.now_us + time_us) / kTickUs;
+    clock.now_us += time_us;
+    // An exception must not unwind through libevent.
+    const Death armed = std::exchange(death, {});
+    run->loop.run_once(true);
+    death = armed;
+    try {
+      run->rings.look_at_expected();
+      if (tick) (void)run->server.tick();
+      run->sockets->serve_backlog();
+      run->rings.serve_backlog();
+      run->server.end_of_pass();
+      flush();
+      run->server.apply_pauses();
+    } catch (const Killed&) {
+      kill();
+    }
+    for (const auto& [id, connection] : run->server.connections()) {
+      ASSERT_TRUE(connection->is_open()) << connection->describe();
+      ASSERT_LE(connection->outbox.unsent_event_bytes(), kQueueLimit + kQueueLimit / 8);
+    }
+    for (Client* client : clients_) receive(*client);
+  }
+
+  void send(Client& client) {
+    // A request that fires events is sent alone, so that the model knows when it takes effect.
+    while (!client.requests.empty() && client.unsent.size() < 8192 &&
+           (client.requests.front().fires.empty() || client.unanswered == 0)) {
+      for (const auto& path : client.requests.front().fires) expect_events(path, client);
+      client.unsent += client.requests.front().bytes;
+      client.requests.pop_front();
+      ++client.unanswered;
+    }
+    if (client.unsent.empty()) return;
+    if (client.ring != nullptr) {
+      client.unsent.erase(0, client.ring->put(client.unsent));
+      return signal_ring(client);
+    }
+    const ssize_t count = ::write(client.socket.get(), client.unsent.data(), client.unsent.size());
+    if (count > 0) client.unsent.erase(0, static_cast<std::size_t>(count));
+  }
+
+  void receive(Client& client) {
+    if (client.speed == Client::Speed::kStalled) return;
+    const bool slow = client.speed == Client::Speed::kSlow;
+    if (client.ring != nullptr) {
+      if (client.ring->take(slow ? 400 : protocol::kRingSize)) signal_ring(client);
+      while (const auto frame = client.ring->next()) handle(client, frame->header, frame->payload);
+      return;
+    }
+    std::array<char, 16384> buffer;
+    const ssize_t count = ::read(client.socket.get(), buffer.data(), slow ? 1024 : buffer.size());
+    if (count > 0) client.input.append(buffer.data(), static_cast<std::size_t>(count));
+    for (auto frame = protocol::decode_frame(client.input);
+         frame.status == protocol::DecodeStatus::kFrame;
+         frame = protocol::decode_frame(client.input)) {
+      handle(client, frame.header, frame.payload);
+      client.input.erase(0, frame.consumed);
+    }
+  }
+
+  static void handle(Client& client, const protocol::Header& header, std::string_view payload) {
+    ASSERT_NE(header.type, wire::kError) << client.name << ": " << payload;
+    if (header.type != wire::kWatchEvent) {
+      ASSERT_GT(client.unanswered--, 0) << client.name << " received a reply twice";
+      return;
+    }
+    const std::size_t nul = payload.find('\0');
+    client.received.emplace_back(payload.substr(0, nul),
+                                 payload.substr(nul + 1, payload.size() - nul - 2));
+  }
+
+  void signal_ring(const Client& client) {
+    xen.signal(client.domid, client.domid == 0 ? kDom0Port : port_of(client.domid));
+  }
+
+  [[nodiscard]] bool writers_busy() const {
+    return std::ranges::any_of(clients_, [](const Client* client) {
+      return client->busy() && client->speed != Client::Speed::kStalled;
+    });
+  }
+
+  /// Runs until all requests are answered and all events are read.
+  void settle() {
+    for (Client* client : clients_) {
+      if (client->speed == Client::Speed::kStalled) stalled_.insert(client);
+      client->speed = Client::Speed::kFast;
+    }
+    const auto has_output = [](const auto& entry) { return !entry.second->outbox.empty(); };
+    for (int i = 0, quiet = 0; quiet < 5; ++i) {
+      ASSERT_LT(i, 100'000);
+      step(100);
+      const bool busy =
+          writers_busy() || std::ranges::any_of(run->server.connections(), has_output);
+      quiet = busy ? 0 : quiet + 1;
+    }
+  }
+
+  // --- the reference model -----------------------------------------------------------
+
+  /// D1, D3, D4: a change fires each watch at or above its path.
+  void expect_events(const std::string& path, const Client& writer) {
+    for (Client* watcher : watchers_) {
+      for (const auto& watch : watcher->watches) {
+        const bool relative = watch.path.front() != '/' && watch.path.front() != '@';
+        const std::string base = relative ? watcher->home() : "";
+        if (!is_at_or_below(path, base + watch.path)) continue;
+        watcher->expected.push_back(
+            {&watch, path.substr(base.size()), &writer, clock.now_us, watcher->received.size()});
+      }
+    }
+  }
+
+  /// Whether the rule allows an event to be replaced by one for an ancestor. Besides floods, that
+  /// happens at the queue limit, which dom0's watchers reach only if they stop reading.
+  [[nodiscard]] bool may_coalesce(const Client& watcher, const Client& writer) const {
+    return writer.floods || (bulk_ && (watcher.domid != 0 || stalled_.contains(&watcher)));
+  }
+
+  void verify() {
+    for (Client* watcher : watchers_) {
+      SCOPED_TRACE(watcher->name);
+      verify_none_lost(*watcher);
+      verify_none_invented(*watcher);
+      watcher->expected.clear();
+      watcher->received.clear();
+    }
+    stalled_.clear();
+  }
+
+  void verify_none_lost(const Client& watcher) {
+    std::map<std::pair<std::string, std::string>, std::size_t> last;
+    for (std::size_t i = 0; i < watcher.received.size(); ++i) last[watcher.received[i]] = i;
+    const auto is_special = [](const std::string& path) { return path.front() == '@'; };
+    ASSERT_GE(std::ranges::count_if(watcher.received, is_special,
+                                    [](const auto& event) { return event.first; }),
+              std::ranges::count_if(watcher.expected, is_special, &Client::Expected::path));
+
+    for (const auto& event : watcher.expected) {
+      const auto arrived = [&](std::string_view path) {
+        const auto found = last.find({std::string(path), event.watch->token});
+        return found != last.end() && found->second >= event.received;
+      };
+      if (arrived(event.path)) {
+        ++exact_;
+        continue;
+      }
+      bool covered = false;
+      for (std::string_view path = event.path; !covered && path != event.watch->path;) {
+        path = protocol::parent_path(path);
+        covered = arrived(path);
+      }
+      if (covered && may_coalesce(watcher, *event.writer)) {
+        ++coalesced_;
+        continue;
+      }
+      ASSERT_TRUE(watcher.domid != 0 && stalled_.contains(&watcher) &&
+                  stalled_until_us_ - event.time_us >= kTimeoutUs)
+          << "lost " << event.path << " from " << event.writer->name << " for watch "
+          << event.watch->path << (covered ? ", but an ancestor arrived" : "");
+      ++expired_;
+    }
+  }
+
+  /// Any other event must be the deepest common ancestor of two events that may be coalesced.
+  void verify_none_invented(const Client& watcher) {
+    std::set<std::pair<std::string, std::string>> others(watcher.received.begin(),
+                                                         watcher.received.end());
+    for (const auto& event : watcher.expected) others.erase({event.path, event.watch->token});
+    for (const auto& [path, token] : others) {
+      std::map<std::pair<const Client*, const Client::Watch*>, std::set<std::string>> children;
+      for (const auto& event : watcher.expected) {
+        if (event.watch->token == token && may_coalesce(watcher, *event.writer) &&
+            is_at_or_below(path, event.watch->path) && is_at_or_below(event.path, path)) {
+          children[{event.writer, event.watch}].insert(
+              event.path.substr(0, event.path.find('/', path.size() + 1)));
+        }
+      }
+      ASSERT_TRUE(
+          std::ranges::any_of(children, [](const auto& one) { return one.second.size() > 1; }))
+          << "unexpected event " << path << " " << token;
+    }
+  }
+
+  std::mt19937 random_;
+  RingGuest kernel_ring_{dom0_page()};
+  Client toolstack_{.name = "toolstack"};
+  Client socket_{.name = "dom0 socket"};
+  Client kernel_{.name = "dom0 ring"};
+  Client driver_{.name = "driver domain", .domid = kDriver};
+  Client guest_{.name = "watching guest", .domid = 5};
+  Client flooder_{.name = "guest 2", .domid = 2};
+  Client other_flooder_{.name = "guest 3", .domid = 3};
+  Client quiet_{.name = "quiet guest", .domid = 4};
+  const std::array<Client*, 4> watchers_ = {&socket_, &kernel_, &driver_, &guest_};
+  const std::array<Client*, 8> clients_ = {&toolstack_, &socket_,  &kernel_,        &driver_,
+                                           &guest_,     &flooder_, &other_flooder_, &quiet_};
+  int batches_ = 0;
+  bool bulk_ = false;
+  std::set<const Client*> stalled_;  ///< in this round, until `stalled_until_us_`
+  std::int64_t stalled_until_us_ = 0;
+};
+
+INSTANTIATE_TEST_SUITE_P(Seeds, EventModel, testing::Values(1U, 2U, 3U),
+                         testing::PrintToStringParamName());
+
+TEST_P(EventModel, D14_D15_D16_G5_EveryWatcherGetsTheEventsThatTheRulePrescribes) {
+  for (int round = 0; round < kRounds && !HasFailure(); ++round) {
+    SCOPED_TRACE(fmt::format("round {}", round));
+    play_round(round);
+  }
+  std::printf("  %d exact, %d coalesced, %d expired; %d kills\n", exact_, coalesced_, expired_,
+              deaths);
+  EXPECT_GT(exact_, 0);
+  EXPECT_GT(coalesced_, 0);
+  EXPECT_GT(expired_, 0);
+  EXPECT_GT(deaths, 0);
+}
+
+}  // namespace
+}  // namespace vxs::test
