@@ -194,8 +194,8 @@ void add_quotas(CLI::App& app, Config& config) {
                   true, config);
   add_value(app, "-w,--timeout", "NAME=SECONDS",
             "watch-event: how long a guest may read nothing before its watch events expire "
-            "(default 20, 0 "
-            "for ever); update: how long the new program of a live update may take (default 10)",
+            "(default 20, 0: never); update: how long the new program of a live update may take "
+            "(default 10)",
             [&](const std::string& text) {
               const auto [name, value] = assignment_or_throw("-w,--timeout", text, kSecondsMax);
               if (name == "watch-event") {
