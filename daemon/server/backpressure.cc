@@ -16,6 +16,9 @@ using config::Quota;
 /// A guest with more unread events than this at one watcher is flooding it. That is about a
 /// thousand typical events, and the most that the watcher's replies have to queue behind.
 constexpr std::size_t kFloodBytes = 64 * 1024;
+/// A guest whose large transactions change more paths than this in about a second is flooding all
+/// its watchers. Their queues here may stay short, but Linux and xenopsd queue events internally.
+constexpr std::uint64_t kFloodPaths = 4096;
 /// Coalescing rewrites the whole queue, so it waits until it can free one part in this many. The
 /// cost per event then stays constant, and a memory limit is exceeded by at most that part.
 constexpr std::size_t kAmortisation = 16;
@@ -96,6 +99,18 @@ bool Backpressure::make_room(Connection& watcher, EventSource source, std::size_
   return free_after() + as_signed(reclaimable + outbox.coalescible_bytes(kHostSource)) >= 0;
 }
 
+bool Backpressure::is_sustained_flood(Connection& guest, std::size_t paths) {
+  const std::int64_t now = clock_.monotonic_us();
+  guest.bulk_changes.add(paths, now);
+  return guest.bulk_changes.at(now) > kFloodPaths;
+}
+
+void Backpressure::coalesce_sustained_flood(Connection& watcher, EventSource guest) {
+  if (worth_coalescing(watcher.outbox, watcher.outbox.coalescible_bytes(guest))) {
+    coalesce_flood(watcher, {&guest, 1});
+  }
+}
+
 void Backpressure::coalesce_largest(Connection& watcher) {
   const Outbox& outbox = watcher.outbox;
   const std::vector<EventSource> guests = outbox.guest_sources();
@@ -113,11 +128,10 @@ void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSour
   const auto guest = connections_.find(guests.front());
   const bool gone = guest == connections_.end();
   const DomId domid = gone ? kDomIdInvalid : guest->second->caller().domid;
-  warn(Warning::kFlood,
-       fmt::format("coalesced {} watch events for {}: {} causes them faster than they are read; "
-                   "other domains' events are unaffected",
-                   count, watcher.describe(),
-                   gone ? "a destroyed domain" : fmt::format("domain {}", domid)));
+  warn(Warning::kFlood, fmt::format("coalesced {} watch events for {}: {} is flooding it; "
+                                    "other domains' events are unaffected",
+                                    count, watcher.describe(),
+                                    gone ? "a destroyed domain" : fmt::format("domain {}", domid)));
   // A guest that floods itself, or does not read its ring, harms no other domain.
   const bool own_fault =
       guests.front() == watcher.id() || (watcher.account && backlog_of(watcher).stalled);

@@ -64,6 +64,11 @@ class Backpressure {
   /// Call this after queueing an event. Throttles the client whose request fired it, if necessary.
   /// `writer` is that client, or nullptr. `request` is set if the writer is a guest.
   void queued(Connection& watcher, Connection* writer, const Cause& request);
+  /// Records that `guest` committed a large transaction with `paths` changed paths. Returns whether
+  /// it does so at a rate that amounts to a flood.
+  [[nodiscard]] bool is_sustained_flood(Connection& guest, std::size_t paths);
+  /// Coalesces the events that such a flood has queued for `watcher`, however few they are.
+  void coalesce_sustained_flood(Connection& watcher, EventSource guest);
 
   /// Resumes the dom0 clients whose watchers have caught up. Call it once per loop iteration.
   void resume_writers();

@@ -215,6 +215,8 @@ class Connection {
     std::uint64_t record_bytes = 0;  ///< not 0: waits until the journal has room for them
   };
   Held held{};
+  /// Guests only: the paths that its large transactions changed recently (Backpressure).
+  RecentSum bulk_changes;
   /// dom0 clients only: the number of congested watchers that the next request waits for.
   unsigned throttled_by = 0;
   /// Privileged clients only: how many transactions in a row failed with EAGAIN, and what the last

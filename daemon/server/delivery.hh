@@ -114,6 +114,7 @@ class Delivery {
     std::uint64_t ordinal = 0;                       ///< of the END request
     protocol::Header end{};                          ///< of the END request
     Cause cause{};
+    bool floods = false;  ///< Backpressure::is_sustained_flood()
   };
   /// The events of record `seq` are all queued, but possibly behind output that waits for record
   /// `behind`. Until then they would not survive a crash.

@@ -1,6 +1,7 @@
 // Queues the watch events of commits.
 #include <algorithm>
 #include <cassert>
+#include <map>
 #include <utility>
 
 #include "daemon/server/delivery.hh"
@@ -95,6 +96,7 @@ void Delivery::report_later(Connection& connection, const Header& end,
   rest.ordinal = connection.ordinal;
   rest.end = end;
   rest.cause = cause_;
+  rest.floods = backpressure_.is_sustained_flood(connection, rest.fired.size());
   connection.wait_for(Connection::Wait::kCompletion);
   connection.reporting = true;
 }
@@ -106,11 +108,15 @@ void Delivery::report_more() {
   Connection* const connection = found == connections_.end() ? nullptr : found->second.get();
   requester_ = connection;
   cause_ = rest.cause;
+  std::map<ConnectionId, Connection*> flooded;
   const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
     send_event(watcher, watch, path, rest.seq, rest.source);
+    if (rest.floods) flooded.try_emplace(watcher.id(), &watcher);
   };
   const auto left = std::span(rest.fired).subspan(rest.reported);
   rest.reported += watches_.fire(left, rest.before, rest.after, emit, kEventsAtOnce);
+  for (const auto& [id, watcher] : flooded)
+    backpressure_.coalesce_sustained_flood(*watcher, rest.source);
   if (rest.reported == rest.fired.size()) {
     if (log_.awaited() != 0) gated_.push_back({.seq = rest.seq, .behind = log_.awaited()});
     if (connection != nullptr) connection->reporting = false;

@@ -125,7 +125,7 @@ TEST_F(SlowWatcher, G5_FloodIsReplacedByItsDeepestCommonAncestorAndOtherEventsSt
     EXPECT_EQ(losses().floods.watcher, watcher->describe());
     ASSERT_EQ(call(*watcher, wire::kResetWatches, ""), "OK");
   }
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 causes them faster")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 is flooding it")));
   EXPECT_EQ(losses().missed.count + losses().dropped, 0U);
   check();
 }
@@ -139,6 +139,18 @@ TEST_F(SlowWatcher, G5_WatchesThatShareATokenAreCoalescedSeparatelyAndStayRelati
   const Texts events = take(driver);
   EXPECT_THAT(events, IsSupersetOf({"event a/deep t", "event b t"}));
   EXPECT_THAT(events, Each(testing::AnyOf(StartsWith("event a/deep"), StartsWith("event b"))));
+}
+
+TEST_F(SlowWatcher, G5_SustainedFloodIsCoalescedEvenIfTheWatcherKeepsUp) {
+  auto& watcher = watching(dom0_ring());
+  const auto events_of_a_burst = [&] {
+    flood(guest, "/shared/front", 200);
+    return take(watcher).size();
+  };
+  for (int i = 0; i < 20; ++i) ASSERT_EQ(events_of_a_burst(), 200U);
+  EXPECT_LT(events_of_a_burst(), 10U);
+  advance(2 * kSecond);
+  EXPECT_EQ(events_of_a_burst(), 200U);
 }
 
 TEST_F(SlowWatcher, G5_CoalescingDoesNotEndTheThrottling) {
