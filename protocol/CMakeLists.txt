@@ -2,6 +2,7 @@ vxs_library(vxs_protocol
   SOURCES
     arguments.cc
     control_arguments.cc
+    credentials.cc
     error.cc
     escape.cc
     migration/dump_reader.cc

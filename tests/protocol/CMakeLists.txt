@@ -2,6 +2,7 @@ vxs_test(protocol_test
   SOURCES
     arguments_test.cc
     control_arguments_test.cc
+    credentials_test.cc
     error_test.cc
     escape_test.cc
     golden_frames_test.cc

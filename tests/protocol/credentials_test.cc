@@ -1,0 +1,101 @@
+#include "protocol/credentials.hh"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/escape.hh"
+
+namespace vxs::protocol {
+namespace {
+
+// Each value has its credentials between backticks. They consist of 'Z' and punctuation.
+const std::vector<std::string> kValuesWithCredentials{
+    R"(aio:rbd:vms/db1:id=libvirt:key=`ZZ/Z+ZZ==`:auth_supported=cephx\;none:mon_host=h\:6789)",
+    R"(rbd:vms/db1@snap:key=`ZZ\:Z\;Z`:id=a)",
+    "rbd:vms/db1:key=`ZZZ=` does not exist.",
+    "iqn=iqn.2001-04.com.example:a,user=u,password=`Z:Z;Z&Z Z@Z`,portal=10.0.0.1",
+    "aio:password=`Z:Z,Z`,user=u",
+    "PASSWORD=`ZZ`;incoming_chappassword=`Z,Z`;user=u",
+    "a=1,password=`\"Z,Z\"`,b=2",
+    "-spice port=1,password=`Z,,Z`,addr=a -object secret,id=s,data=`ZZ==`,format=base64",
+    "iscsi://user%`Z/Z:Z+Z`@10.0.0.1:3260/iqn.a:b/0?target_password=`Z@Z`&iser",
+    "raw:https://user:`Z@Z%40Z`@host/a@b.iso",
+    "ssh://user@example.org:`Z Z`@host/a",
+    "user:`ZZ`@host:/export",
+    "nbd:user:`Z/Z:Z==`@host",
+    "//user%`ZZ`@host/share",
+    R"(json:{"user": "u", "password" : "`Z\"Z,Z`", "lun": 0})",
+    R"(json:{'password':'`ZZ`'})",
+    R"({"params":"json:{\"password\":\"`Z\\\"Z`\"}"})",
+    R"(json:{"filename":"rbd:a/b:key=`ZZ==`"})",
+    "user=u\nkey=`ZZ`",
+};
+
+// Returns the value without its backticks, and its expected masked form.
+std::pair<std::string, std::string> plain_and_masked(const std::string& marked) {
+  std::string plain, masked;
+  bool is_inside = false;
+  for (const char c : marked) {
+    if (c == '`') {
+      is_inside = !is_inside;
+      if (is_inside) masked += kMask;
+      continue;
+    }
+    plain += c;
+    if (!is_inside) masked += c;
+  }
+  return {plain, masked};
+}
+
+TEST(Credentials, AreMaskedAndTheRestIsKept) {
+  for (const std::string& marked : kValuesWithCredentials) {
+    const auto [plain, masked] = plain_and_masked(marked);
+    EXPECT_EQ(mask_credentials(plain), masked);
+    EXPECT_EQ(mask_credentials(masked), std::nullopt) << "masking is idempotent";
+  }
+}
+
+TEST(Credentials, AreMaskedInEscapedTextTruncatedAtAnyByte) {
+  for (const std::string& marked : kValuesWithCredentials) {
+    const std::string plain = plain_and_masked(marked).first;
+    for (std::size_t size = 1; size <= plain.size(); ++size) {
+      const std::string shown =
+          '"' + escaped(plain.substr(0, size)) + '"' + (size < plain.size() ? "…" : "");
+      const std::string line = mask_displayed_credentials("write /a " + shown + "→" + shown);
+      EXPECT_EQ(line.find('Z'), std::string::npos) << line;
+      EXPECT_NE(line.find("→\""), std::string::npos) << line;
+    }
+  }
+}
+
+TEST(Credentials, OrdinaryValuesAreUnchanged) {
+  for (const char* value :
+       {"", "4", "00:16:3e:00:00:01", "qcow2:/var/lib/xen/a@b.qcow2", "phy:/dev/zvol/tank/vm@snap",
+        "aio:rbd:image@snap", "rbd:vms/db1@snap:id=a:keyring=/etc/k:keyfile=/etc/f",
+        "nbd://host:10809/image@snap", "ssh://user@host:22/a", "https://host/a%20b@c",
+        "nbd:unix:/run/nbd.sock:exportname=a@b", "nbd+unix:///a?socket=/run/a", "root@example.org",
+        "iscsi://10.0.0.1:3260/iqn.2001-04.com.example:a/0", "monkey=1,keymap=de,bypass=1",
+        "secretfile=/etc/s", "-vnc :0,password=on,to=99", "a=1,password=,b=2",
+        R"({"keys":"a","user":"password"})"}) {
+    EXPECT_EQ(mask_credentials(value), std::nullopt) << value;
+    EXPECT_EQ(mask_displayed_credentials(value), value);
+  }
+}
+
+// A quadratic scan of any of these inputs would exceed the test's timeout.
+TEST(Credentials, HostileInputTakesLinearTime) {
+  for (const std::string unit : {"a", "a:", "a:b ", "a://", "a://b:", "a:b@", "key=", ",key=\"",
+                                 "key\":\"", "key\" ", "\\", "key=on ", "a%", "…"}) {
+    std::string text;
+    while (text.size() < (512U << 10U)) text += unit;
+    for (const char* end : {"", " @"}) {
+      EXPECT_TRUE(mask_displayed_credentials(text + end + "…").ends_with("…"));
+    }
+  }
+}
+
+}  // namespace
+}  // namespace vxs::protocol
