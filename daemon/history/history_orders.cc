@@ -21,7 +21,13 @@ tl::expected<void, store::HistoryError> obey(store::HistoryWriter& writer,
     return writer.pin(words[1], commit.value_or(store::ObjectId{}));
   }
   if (words.size() == 2 && words[0] == "unpin") return writer.unpin(words[1]);
-  if (words.size() == 2 && words[0] == "redact") return writer.redact_history(words[1]);
+  if (words.size() >= 2 && words[0] == "redact") {
+    // The rewrite starts afterwards, so one rewrite applies all of the rules.
+    for (std::size_t i = 1; i < words.size(); ++i) {
+      if (auto done = writer.redact_history(words[i]); !done) return done;
+    }
+    return {};
+  }
   return store::mismatch("the history knows no such order");
 }
 

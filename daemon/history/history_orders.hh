@@ -19,8 +19,8 @@ namespace vxs::daemon {
 /// Main thread and history thread share it.
 class HistoryOrders {
  public:
-  /// The words of an order: "pin NAME COMMIT", "unpin NAME" or "redact GLOB". Returns its number.
-  /// Main thread.
+  /// The words of an order: "pin NAME COMMIT", "unpin NAME" or "redact RULE...". Returns its
+  /// number. Main thread.
   [[nodiscard]] std::uint64_t add(std::vector<std::string> words);
   /// How it goes: "waiting", "busy DONE ALL" (bytes), "done", "refused WHY", or "unknown" for an
   /// order of an earlier daemon, or one of long ago. Any thread.

@@ -46,7 +46,7 @@ struct HistoryOptions {
   /// Becomes true when the daemon waits for the writer to end. The writer then still publishes, but
   /// leaves the work that keeps the repository small to the next one. nullptr: never true.
   const std::atomic<bool>* stopping = nullptr;
-  /// Paths (protocol/path_glob.hh) whose values are written as `<redacted>`.
+  /// Redaction rules (redaction.hh): path globs, or protocol::kCredentialsRule.
   std::vector<std::string> redact{};
 };
 

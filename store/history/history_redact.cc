@@ -50,7 +50,7 @@ void HistoryWriter::redact(std::vector<std::string> globs) {
 
 HistoryResult<void> HistoryWriter::redact_history(const std::string& glob) {
   if (broken_) return tl::unexpected(*broken_);
-  if (!protocol::is_path_glob(glob)) {
+  if (glob != protocol::kCredentialsRule && !protocol::is_path_glob(glob)) {
     return mismatch("\"" + glob +
                     "\" is no pattern of paths: it begins with /, * stands for any part "
                     "of a name, and ** for any names");

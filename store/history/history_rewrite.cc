@@ -9,6 +9,7 @@
 #include "store/history/commit_object.hh"
 #include "store/history/commit_window.hh"
 #include "store/history/history_epochs.hh"
+#include "store/history/index_part.hh"
 #include "store/history/line_writer.hh"
 #include "store/history/redacted_message.hh"
 
@@ -301,6 +302,8 @@ HistoryResult<void> move_refs(RepositoryFiles& files,
 HistoryResult<void> remove_old_objects(RepositoryFiles& files,
                                        const std::vector<std::string>& packs) {
   if (auto done = files.remove_commit_graph(); !done) return done;
+  // The index holds values too. The next writer rebuilds it.
+  if (auto done = remove_all_in(files, std::string(kIndexFolder)); !done) return done;
   const auto names = files.pack_names();
   if (!names) return tl::unexpected(names.error());
   const auto remove = [&](bool indexes) -> HistoryResult<void> {

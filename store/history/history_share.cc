@@ -69,6 +69,9 @@ HistoryResult<void> HistoryWriter::note_beyond_share() {
 std::string HistoryWriter::left_out_text(std::string_view path, std::string_view value) {
   if (value.empty()) return shown_value(value);
   if (redaction_.hides(path, value)) return std::string(kRedacted);
+  // A hash of the unmasked value would allow a password to be guessed offline.
+  const auto masked = redaction_.mask(path, value);
+  if (masked) value = *masked;
   const std::string blob = std::string(value) + '\n';
   return std::string(kLeftOut) + ' ' + std::to_string(value.size()) + " bytes " +
          objects_->hasher().hash(ObjectType::kBlob, blob).hex().substr(0, kShownHash);

@@ -10,6 +10,7 @@
 #include "store/history/epoch_copy.hh"
 #include "store/history/history_rewrite.hh"
 #include "store/history/minute_line.hh"
+#include "store/history/subject.hh"
 #include "store/history/time_text.hh"
 
 namespace vxs::store {
@@ -138,11 +139,16 @@ void HistoryWriter::remember(const StoredValue& stored, std::string_view value) 
   shown_.try_emplace(stored.id, shown_value(value));
 }
 
-HistoryResult<std::string> HistoryWriter::show(const StoredValue& stored) {
+HistoryResult<std::string> HistoryWriter::show(std::string_view path, const StoredValue& stored) {
   if (stored.id.is_null()) return shown_value({});
   const bool is_escaped = stored.mode == EntryMode::kEscaped;
   const auto known = is_escaped ? shown_.end() : shown_.find(stored.id);
-  if (known != shown_.end()) return known->second;
+  if (known != shown_.end()) {
+    // Cached text is not masked, and masking needs the complete value.
+    const std::string& cached = known->second;
+    const bool is_plain = !cached.ends_with(kEllipsis) && !protocol::may_hold_credentials(cached);
+    if (is_plain || !redaction_.masks(path)) return cached;
+  }
   std::string text;
   if (const auto read = objects_->read(stored.id, ObjectType::kBlob, text); !read) {
     return tl::unexpected(read.error());
@@ -150,10 +156,12 @@ HistoryResult<std::string> HistoryWriter::show(const StoredValue& stored) {
   if (text.ends_with('\n')) text.pop_back();
   if (is_escaped) {  // rare
     if (text == kRedacted || text == kLeftOut) return text;
-    return shown_value(protocol::unescape(text).value_or(text));
+    text = protocol::unescape(text).value_or(text);
+  } else {
+    remember(stored, text);
   }
-  remember(stored, text);
-  return shown_value(text);
+  // The value may have been stored before masking was enabled.
+  return shown_value(redaction_.mask(path, text).value_or(text));
 }
 
 HistoryResult<std::vector<ShownChange>> HistoryWriter::apply_all(ShadowTree& tree,
@@ -180,13 +188,18 @@ HistoryResult<std::vector<ShownChange>> HistoryWriter::apply_all(ShadowTree& tre
       entry.value = kRedacted;
       continue;
     }
-    remember(note->new_value, change.value);
+    const auto masked = redaction_.mask(change.path, change.value);
+    if (!masked) remember(note->new_value, change.value);
     if (change.kind == ChangeKind::kWrite) {
-      auto old = show(note->old_value);
+      auto old = show(change.path, note->old_value);
       if (!old) return tl::unexpected(old.error());
+      // An empty value is never hidden, but the value that it replaces must be.
+      if (change.value.empty() && *old != shown_value({}) && redaction_.hides(change.path, *old)) {
+        *old = kRedacted;
+      }
       entry.value = *std::move(old) + "→";
     }
-    entry.value += shown_value(change.value);
+    entry.value += shown_value(masked ? *masked : change.value);
   }
   return shown;
 }

@@ -218,7 +218,7 @@ class HistoryWriter {
   HistoryResult<std::vector<ShownChange>> apply_all(ShadowTree& tree,
                                                     std::span<const Change> changes, Seq seq,
                                                     bool loosely, bool with_values);
-  HistoryResult<std::string> show(const StoredValue& value);
+  HistoryResult<std::string> show(std::string_view path, const StoredValue& value);
   void remember(const StoredValue& stored, std::string_view value);
   std::string author_of(const MessageParts& parts) const;
   HistoryResult<void> load_conflicts();

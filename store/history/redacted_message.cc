@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "store/history/commit_message.hh"
+#include "store/history/joined_writes.hh"
 #include "store/history/subject.hh"
 
 namespace vxs::store {
@@ -36,6 +37,15 @@ bool may_tell(std::string_view subject, const RequestWords& request) {
   };
   return has(old) ||
          (arrow != std::string_view::npos && has(request.value.substr(arrow + kArrow.size())));
+}
+
+/// Returns the redacted form of a request's "3", "3→4" or "1→9 ×118".
+std::string redacted_value(const RequestWords& request, const Redaction& redaction) {
+  if (redaction.hides(request.path, request.value)) return std::string(kRedacted);
+  if (!redaction.masks(request.path)) return std::string(request.value);
+  std::string_view values = request.value;
+  (void)take_times(values);
+  return protocol::mask_displayed_credentials(values).append(request.value.substr(values.size()));
 }
 
 /// Reads the lines of a message, and writes them without the values.
@@ -71,13 +81,14 @@ class Redacted {
     if (request.path.starts_with('/')) changes_.emplace_back().path = request.path;
     const bool has_value = (request.verb == "write" || request.verb.starts_with("create")) &&
                            !request.value.empty() && request.value != "\"\"";
-    if (!has_value || !redaction.hides(request.path, request.value)) {
+    const std::string value = has_value ? redacted_value(request, redaction) : std::string();
+    if (!has_value || (value == request.value && !redaction.hides(request.path, value))) {
       rest_ += line;
       return;
     }
     tells_ |= may_tell(subject_, request);
     rest_.append("\n").append(kRequestTrailer).append(request.verb).append(" ");
-    rest_.append(request.path).append(" ").append(kRedacted);
+    rest_.append(request.path).append(" ").append(value);
   }
 
   std::string_view subject_;

@@ -1,5 +1,6 @@
 #include "store/history/redacted_tree.hh"
 
+#include "protocol/escape.hh"
 #include "store/history/git_path.hh"
 #include "store/history/meta_text.hh"
 #include "store/history/tree_copy.hh"
@@ -138,8 +139,29 @@ HistoryResult<void> RedactedTree::take_file(TreeEntry& entry, std::string_view d
       if (to != nullptr) to->add(redacted_, ObjectType::kBlob, redacted_text_);
       return {};
     }
+    const auto is_masked = mask_file(entry, *node, to);
+    if (!is_masked) return tl::unexpected(is_masked.error());
+    if (*is_masked) return {};
   }
   return copy_blob(entry.id, to);
+}
+
+HistoryResult<bool> RedactedTree::mask_file(TreeEntry& entry, std::string_view path,
+                                            PackBuilder* to) {
+  if (!redaction_.masks(path)) return false;
+  std::string text;
+  if (auto read = objects_.read(entry.id, ObjectType::kBlob, text); !read) {
+    return tl::unexpected(read.error());
+  }
+  if (text.ends_with('\n')) text.pop_back();
+  if (entry.mode == EntryMode::kEscaped) text = protocol::unescape(text).value_or(text);
+  const auto masked = protocol::mask_credentials(text);
+  if (!masked) return false;
+  text = protocol::escaped(*masked) + '\n';
+  entry.mode = EntryMode::kEscaped;
+  entry.id = objects_.hasher().hash(ObjectType::kBlob, text);
+  if (to != nullptr) to->add(entry.id, ObjectType::kBlob, text);
+  return true;
 }
 
 HistoryResult<std::string> RedactedTree::path_of(const TreeEntry& entry, std::string_view directory,

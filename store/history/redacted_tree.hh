@@ -43,6 +43,8 @@ class RedactedTree {
   /// Changes the entry if it is a value that is hidden.
   HistoryResult<void> take_file(TreeEntry& entry, std::string_view directory,
                                 const std::string& path, PackBuilder* to);
+  /// Replaces the entry of the node `path` if its value has credentials. Returns true if so.
+  HistoryResult<bool> mask_file(TreeEntry& entry, std::string_view path, PackBuilder* to);
   /// Of a node in the directory `path`: a long name is in a `.meta`.
   HistoryResult<std::string> path_of(const TreeEntry& entry, std::string_view directory,
                                      const std::string& path);

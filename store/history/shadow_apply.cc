@@ -57,8 +57,12 @@ HistoryResult<bool> ShadowTree::has_left_out(std::string_view path, std::string_
 StoredValue ShadowTree::put_value(std::string_view path, std::string_view value,
                                   const ObjectId& present) {
   PackBuilder& pack = objects_.pack();
-  if (const auto instead = stand_in(path, value, leaves_values_out_); !instead.empty()) {
-    const std::string text = std::string(instead) + '\n';
+  std::string instead(stand_in(path, value, leaves_values_out_));
+  if (instead.empty() && redaction_ != nullptr) {
+    if (const auto masked = redaction_->mask(path, value)) instead = protocol::escaped(*masked);
+  }
+  if (!instead.empty()) {
+    const std::string text = instead + '\n';
     const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
     if (id != present) pack.add(id, ObjectType::kBlob, text);
     return {id, EntryMode::kEscaped};
@@ -70,7 +74,7 @@ StoredValue ShadowTree::put_value(std::string_view path, std::string_view value,
     return {*id, EntryMode::kFile};
   }
   // Half of a SHA-1 collision: stock git would refuse it too. Escaped, it is harmless.
-  text = protocol::escaped(value) + '\n';
+  text = escape_complete_value(value) + '\n';
   const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
   pack.add(id, ObjectType::kBlob, text);
   return {id, EntryMode::kEscaped};

@@ -133,7 +133,9 @@ ReadResult<std::string> TreeView::value(const HistoryNode& node, bool* is_left_o
   }
   auto value = read_value(*repository_, blob, escaped);
   if (is_left_out != nullptr) {
-    *is_left_out = !value || (escaped && (*value == kRedacted || *value == kLeftOut));
+    // Unescaping loses the difference between a marker and the same text written by a guest.
+    *is_left_out =
+        !value || (escaped && repository_->blob(blob).map(is_incomplete_value).value_or(true));
   }
   return value;
 }

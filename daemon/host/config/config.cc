@@ -1,10 +1,15 @@
 #include "daemon/host/config/config.hh"
 
+#include "protocol/credentials.hh"
+
 namespace vxs::config {
 
 std::vector<std::string> Config::redacted() const {
   std::vector<std::string> globs = redact;
-  if (redact_secrets) globs.insert(globs.end(), kSecrets.begin(), kSecrets.end());
+  if (redact_secrets) {
+    globs.insert(globs.end(), kSecrets.begin(), kSecrets.end());
+    globs.emplace_back(protocol::kCredentialsRule);
+  }
   return globs;
 }
 

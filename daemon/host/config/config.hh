@@ -84,7 +84,7 @@ struct Config {
   /// Paths whose values are not written to the Git history (protocol/path_glob.hh); at most
   /// kMaxRedact. Default: none.
   std::vector<std::string> redact;
-  /// Nor are those of kSecrets. Default true.
+  /// Also redacts kSecrets, and masks credentials inside other values. Default true.
   bool redact_secrets = true;
   /// What each guest may add to the Git history at once, MiB; 0: any amount.
   std::uint32_t guest_mib = 64;

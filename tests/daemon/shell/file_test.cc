@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <regex>
 
+#include "protocol/credentials.hh"
 #include "protocol/path_glob.hh"
 #include "tests/daemon/shell/config_fixture.hh"
 #include "tests/support/contents.hh"
@@ -104,7 +105,9 @@ TEST_F(File, RedactTakesOnlyPatternsOfPaths) {
 
 // What an operator is to know of, both places name.
 TEST_F(File, KnownSecretsAreRedactedUnlessToldOtherwise) {
-  EXPECT_THAT(good({}).redacted(), ElementsAreArray(kSecrets));
+  std::vector<std::string_view> defaults(kSecrets.begin(), kSecrets.end());
+  defaults.push_back(protocol::kCredentialsRule);
+  EXPECT_THAT(good({}).redacted(), ElementsAreArray(defaults));
   const Config more = good({"--config", write_file("[history]\nredact = ['/keys/**']\n")});
   EXPECT_THAT(more.redacted(), Contains("/keys/**"));
   EXPECT_THAT(more.redacted(), IsSupersetOf(kSecrets));

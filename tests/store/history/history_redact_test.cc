@@ -114,6 +114,31 @@ TEST_F(HistoryRedactTest, SoItIsInAHistoryWithoutASize) {
   expect_redacted();
 }
 
+TEST_F(HistoryRedactTest, CredentialsAreRemovedFromObjectsRollupsAndTheIndex) {
+  scenario.time_step_us = 2'000'000;
+  for (int i = 0; i < 1200; ++i) {
+    const std::string secret = kSecret + std::to_string(i);
+    scenario.write("/libxl/1/params", "rbd:a:key=" + secret + ":id=b");
+    scenario.write("/libxl/2/params", "iscsi://u%" + secret + std::string(40, '$') + "@h/i/0");
+    if (i % 40 == 0) flush();
+  }
+  flush();
+  const auto index_has_secret = [this] {
+    return shell("grep -raqs " + std::string(kSecret) + ' ' + repository + "/vxenstored").status ==
+           0;
+  };
+  ASSERT_TRUE(index_has_secret());
+  const std::string before = story();
+  ASSERT_TRUE(writer->redact_history("credentials"));
+  rewrite();
+  reopen();
+  EXPECT_EQ(objects_with_secret(), "0\n");
+  EXPECT_FALSE(index_has_secret());
+  EXPECT_EQ(story(), before);
+  EXPECT_NE(log("main --grep='key=<redacted>:id=b→rbd:a:key=<redacted>:id=b' --format=%s"), "");
+  expect_good();
+}
+
 // A history that begins with a whole tree has the same first commit in main, `minutes` and `hours`.
 TEST_F(HistoryRedactTest, Bug_WhatMinutesAndHoursBeginWithWentWithTheFirstEpoch) {
   size_with_secrets = 1U << 20U;

@@ -3,6 +3,7 @@
 
 #include <array>
 
+#include "protocol/escape.hh"
 #include "store/history_reader/load_tree.hh"
 #include "tests/store/history/history_fixture.hh"
 
@@ -15,7 +16,7 @@ class RedactionTest : public HistoryFixture {
  protected:
   RedactionTest() {
     adjust = [this](store::HistoryOptions& options) {
-      options.redact = {"/vm/*/password", "/keys/**"};
+      options.redact = {"/vm/*/password", "/keys/**", "credentials"};
       options.fold_rate = fold_rate;
     };
     reopen();
@@ -95,6 +96,60 @@ TEST_F(RedactionTest, TheWayBackNamesWhatIsMissing) {
   EXPECT_EQ(missing, std::vector<std::string>{"/vm/1/password"});
   EXPECT_EQ(loaded.find("/vm/1/password")->value(), "");
   EXPECT_EQ(loaded.find("/vm/1/name")->value(), "<redacted>");
+}
+
+TEST_F(RedactionTest, CredentialsAreMaskedInEveryKindOfCommit) {
+  const std::string path = "/local/domain/0/backend/qdisk/5/768/params";
+  const auto target = [](int i) { return "rbd:a:key=hunter2" + std::to_string(i) + ":id=b\\:c"; };
+  scenario.write(path, target(0));
+  scenario.write(path, "iscsi://u%hunter2-whose-end-is-beyond-the-displayed-bytes@h/i/0");
+  for (const char* copy :
+       {"/libxl/5/device/qdisk/768/params", "/vm/1/image/dmargs", "/vm/1/image/dm-argv/007",
+        "/xapi/1/private/vbd/768/vdi-id", "/local/domain/2/backend/vbd/5/768/hotplug-error"}) {
+    scenario.write(copy, target(1));
+  }
+  scenario.write(path + "/child", "1");
+  const Seq base = scenario.last_seq();
+  scenario.write("/data/plain", "key=ordinary");
+  scenario.commit({{store::ChangeKind::kWrite, path, target(2), {}}}, store::CommitKind::kMerge, 3,
+                  base);
+  scenario.conflict({{store::ChangeKind::kWrite, path, target(3), {}}}, 3, base, "/data/plain",
+                    scenario.last_seq());
+  flush();
+  writer->note_lag(600'000);  // folds the following records
+  for (int i = 4; i < 9; ++i) scenario.write(path, target(i), 3);
+  flush();
+  ASSERT_TRUE(writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0,
+                                   scenario.last_seq(), scenario.last_seq() + 10, 1, "test"));
+  publish();
+  const std::string objects = all_objects();
+  EXPECT_EQ(objects.find("hunter2"), std::string::npos);
+  EXPECT_NE(objects.find("rbd:a:key=<redacted>:id=b\\\\:c\n"), std::string::npos);
+  EXPECT_EQ(value_at("data/plain"), "key=ordinary\n");
+  EXPECT_EQ(complaints(repository), "");
+}
+
+TEST_F(RedactionTest, NewCommitsDoNotRepeatASecretStoredBeforeTheRule) {
+  writer->redact({});
+  scenario.write("/a/params", "iscsi://u%hunter2-whose-end-is-beyond-the-displayed-bytes@h/i/0");
+  scenario.write("/a/password", kSecret);
+  flush();
+  writer->redact({"credentials", "/a/password"});
+  scenario.write("/a/params", "");
+  scenario.write("/a/password", "");
+  flush();
+  const std::string messages = log("-2 --format=%B main");
+  EXPECT_EQ(messages.find("hunter2"), std::string::npos) << messages;
+  EXPECT_NE(messages.find("iscsi://u%<redacted>@h/i/0"), std::string::npos) << messages;
+}
+
+// A value that resembles a SHA-1 collision is stored with the same mode as a masked one.
+TEST(Redaction, AGuestCannotForgeTheMarker) {
+  for (const std::string value : {"\x01<redacted>", "<left out>"}) {
+    const std::string blob = store::escape_complete_value(value);
+    EXPECT_FALSE(store::is_incomplete_value(blob));
+    EXPECT_EQ(protocol::unescape(blob), value);
+  }
 }
 
 // A journal that ended before the history had them, and they became "".
