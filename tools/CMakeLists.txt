@@ -54,6 +54,7 @@ vxs_library(vxs_tool
     vxs/watches.cc
     vxs/web.cc
     vxs/report.cc
+    vxs/report_filter.cc
     web/access.cc web/answer.cc web/listen.cc web/question.cc web/server.cc
   LINK vxs_page vxs_diagnosis vxs_history_reader vxs_journal vxs_migration vxs_config vxs_process CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
     vxs_http PkgConfig::xenstore Threads::Threads)

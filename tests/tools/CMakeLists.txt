@@ -23,7 +23,7 @@ endif()
 
 vxs_test(vxs_test
   SOURCES command_line_test.cc commands_test.cc daemon_test.cc fixture.cc follow_test.cc foreign_config_test.cc
-    fsck_test.cc live_test.cc log_test.cc manual_test.cc metrics_test.cc status_test.cc terminal_test.cc
+    fsck_test.cc live_test.cc log_test.cc manual_test.cc metrics_test.cc secrets_test.cc status_test.cc terminal_test.cc
     usual_times_test.cc
   LINK vxs_tool vxs_tools_test_support nlohmann_json::nlohmann_json util PARTS 2)
 add_dependencies(vxs_test vxs)

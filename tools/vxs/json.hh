@@ -11,6 +11,12 @@ namespace vxs::tools {
 
 using Json = nlohmann::ordered_json;
 
+inline constexpr std::string_view kBase64Suffix = "_base64";
+
+[[nodiscard]] std::string encode_base64(std::string_view bytes);
+/// Ignores padding and any other character that is not a base64 digit.
+[[nodiscard]] std::string decode_base64(std::string_view text);
+
 /// Adds bytes a client chose, without loss: `key` holds them when they are UTF-8, else `key`_base64
 /// does.
 void add_bytes(Json& json, const std::string& key, std::string_view bytes);

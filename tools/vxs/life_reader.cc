@@ -389,11 +389,12 @@ class Reader {
 
   /// The value of what a message shows, the beginning of one that is long.
   static std::string shown(std::string_view text) {
-    if (text.starts_with('"')) {
-      text.remove_prefix(1);
-      text = text.substr(0, text.rfind('"'));
-    }
-    return protocol::unescape(text).value_or(std::string(text));
+    if (!text.starts_with('"')) return std::string(text);
+    // Keep the ellipsis: the report's filter relies on it to recognise a truncated credential.
+    const std::string ellipsis = text.ends_with("…") ? "…" : "";
+    text.remove_prefix(1);
+    text = text.substr(0, text.rfind('"'));
+    return protocol::unescape(text).value_or(std::string(text)) + ellipsis;
   }
 
   const reader::Repository& repository_;

@@ -174,8 +174,9 @@ void add_orders(CLI::App& app, Parsed& parsed) {
   app.add_subcommand("pins", "The moments that are kept; each crash of a VM is one");
 
   CLI::App* redact = app.add_subcommand("redact", "Remove the values of a path from the history");
-  redact->add_option("PATH|GLOB", parsed.redact.path, "Xenstore path, or a pattern of paths")
-      ->required();
+  redact->add_option(
+      "PATH|GLOB", parsed.redact.path,
+      "Xenstore path, or a pattern of paths (default: known secrets and credentials)");
   redact
       ->add_flag("--history", parsed.redact.history,
                  "Write all commits anew without them: commits get new ids")
@@ -234,7 +235,8 @@ void add_live_commands(CLI::App& app, Parsed& parsed) {
       ->add_option("--since", parsed.report.since,
                    "All changes after this moment (default: the last 500 commits)")
       ->type_name("MOMENT");
-  report->add_flag("--values", parsed.report.values, "Print values, too");
+  report->add_flag("--values", parsed.report.values,
+                   "Print all values; credentials and known secrets stay masked");
 
   CLI::App* web = app.add_subcommand("web", "All this as a page for your browser");
   web->add_option("--listen", parsed.web.listen,

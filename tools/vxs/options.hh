@@ -93,8 +93,8 @@ struct PinOptions {
 };
 struct PinsOptions {};
 struct RedactOptions {
-  std::string path;      ///< or a pattern
-  bool history = false;  ///< always: says that the old commits go
+  std::optional<std::string> path;  ///< or a pattern
+  bool history = false;             ///< always: says that the old commits go
 };
 
 struct LivesOptions {

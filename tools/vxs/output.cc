@@ -7,6 +7,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdlib>
+#include <utility>
 
 namespace vxs::tools {
 namespace {
@@ -79,6 +80,18 @@ Output::Output(ColourMode mode) : last_flush_(std::chrono::steady_clock::now()) 
   colours_ = mode == ColourMode::kAlways || (mode == ColourMode::kAuto && wanted);
 }
 
+Output::~Output() {
+  if (filter_ && !buffer_.empty() && !buffer_.ends_with('\n')) buffer_ += '\n';
+  flush();
+}
+
+void Output::filter_lines(LineFilter filter) {
+  flush();
+  filter_ = std::move(filter);
+  colours_ = false;
+  width_ = 0;
+}
+
 void Output::write(std::string_view text) {
   append_printable(buffer_, text);
   if (buffer_.size() >= kBufferBytes) flush();
@@ -125,7 +138,18 @@ void Output::end_of_item() {
 }
 
 void Output::flush() {
-  std::string_view rest = buffer_;
+  // With a filter, an incomplete line stays in the buffer.
+  const std::size_t ready = filter_ ? buffer_.rfind('\n') + 1 : buffer_.size();
+  std::string_view rest = std::string_view(buffer_).substr(0, ready);
+  std::string filtered;
+  if (filter_) {
+    while (!rest.empty()) {
+      const std::size_t end = rest.find('\n');
+      filtered.append(filter_(rest.substr(0, end))).push_back('\n');
+      rest.remove_prefix(end + 1);
+    }
+    rest = filtered;
+  }
   while (!rest.empty() && open_) {
     const ssize_t written = ::write(STDOUT_FILENO, rest.data(), rest.size());
     if (written >= 0) {
@@ -134,7 +158,7 @@ void Output::flush() {
       open_ = false;
     }
   }
-  buffer_.clear();
+  buffer_.erase(0, ready);
   last_flush_ = std::chrono::steady_clock::now();
 }
 

@@ -7,6 +7,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -29,9 +30,15 @@ class Output {
  public:
   /// Colours: kAuto means on a terminal unless NO_COLOR is set.
   explicit Output(ColourMode mode);
-  ~Output() { flush(); }
+  ~Output();
   Output(const Output&) = delete;
   Output& operator=(const Output&) = delete;
+
+  /// Takes a line without its newline and returns the line to print.
+  using LineFilter = std::function<std::string(std::string_view line)>;
+  /// Passes all further output through `filter`, in whole lines. Disables colours and truncation at
+  /// the terminal's edge, which could hide text from the filter.
+  void filter_lines(LineFilter filter);
 
   void write(std::string_view text);
   void write(Colour colour, std::string_view text);
@@ -53,6 +60,7 @@ class Output {
   bool is_terminal_ = false;
   std::size_t width_ = 0;
   std::string buffer_;
+  LineFilter filter_;
   std::chrono::steady_clock::time_point last_flush_;
 };
 

@@ -4,7 +4,9 @@
 #include <algorithm>
 #include <iostream>
 #include <utility>
+#include <vector>
 
+#include "daemon/host/config/config.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/history_order.hh"
@@ -45,18 +47,26 @@ void show_progress(std::uint64_t done, std::uint64_t all, std::uint64_t& shown) 
 int run(Context& context, const RedactOptions& options) {
   const auto location = locate(context.common);
   if (!location) return report(context, location.error());
-  const auto pattern = pattern_of(context, options.path);
-  if (!pattern) return report(context, pattern.error());
+  // Without a path, apply the rules of the default configuration.
+  std::vector<std::string> words = config::Config().redacted();
+  std::string subject = "known secrets and credentials";
+  if (options.path) {
+    const auto pattern = pattern_of(context, *options.path);
+    if (!pattern) return report(context, pattern.error());
+    subject = *pattern;
+    words = {subject};
+  }
+  words.insert(words.begin(), "redact");
   std::uint64_t shown = ~std::uint64_t{0};
   const auto done = order_of_daemon(
-      *location, {"redact", *pattern},
+      *location, words,
       [&shown](std::uint64_t bytes, std::uint64_t all) { show_progress(bytes, all, shown); });
   if (!done) {
     std::cerr << "vxs: " << printable(done.error()) << '\n';
     return kExitUnreadable;
   }
   if (!context.json()) {
-    context.out.write(fmt::format(kAfterwards, *pattern, location->history_dir));
+    context.out.write(fmt::format(kAfterwards, subject, location->history_dir));
   }
   return kExitOk;
 }

@@ -12,7 +12,9 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/host/config/config.hh"
 #include "daemon/host/version.hh"
+#include "store/history/redaction.hh"
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/moment.hh"
 #include "store/history_reader/requests.hh"
@@ -20,6 +22,7 @@
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/life_text.hh"
+#include "tools/vxs/report_filter.hh"
 #include "tools/vxs/since.hh"
 #include "tools/vxs/state_place.hh"
 
@@ -149,10 +152,8 @@ class Report {
     std::string_view rest = request;
     const std::string_view op = reader::take_word(rest);
     const std::string_view path = reader::take_word(rest);
-    if (options_.values || rest.empty() || op == "perms" || !path.starts_with('/') ||
-        is_harmless(path)) {
-      return request;
-    }
+    if (rest.empty() || op == "perms" || !path.starts_with('/')) return request;
+    if ((options_.values || is_harmless(path)) && !secrets_.hides(path, rest)) return request;
     return fmt::format("{} {} (hidden)", op, path);
   }
 
@@ -161,24 +162,34 @@ class Report {
       void operator()(std::FILE* pipe) const noexcept { pclose(pipe); }
     };
     const std::unique_ptr<std::FILE, Close> pipe(popen(kDaemonsLog, "r"));
-    std::array<char, 4096> line{};
-    while (pipe && std::fgets(line.data(), static_cast<int>(line.size()), pipe.get()) != nullptr) {
-      if (context_.json()) {
-        context_.out.write(json_line({{"line", line.data()}}));
-      } else {
-        context_.out.write(line.data());
-      }
+    if (!pipe) return;
+    // The filter needs whole lines, however long.
+    std::string line;
+    const auto write_line = [&] {
+      context_.out.write(context_.json() ? json_line({{"line", line}}) : line);
+      line.clear();
+    };
+    for (int c = 0; (c = std::fgetc(pipe.get())) != EOF;) {
+      line += static_cast<char>(c);
+      if (c == '\n') write_line();
     }
+    if (!line.empty()) write_line();
   }
 
   Context& context_;
   const ReportOptions& options_;
+  /// The history has these values if it was written with `redact-secrets` off.
+  const store::Redaction secrets_{
+      std::vector<std::string>(config::kSecrets.begin(), config::kSecrets.end())};
   bool is_first_ = true;
 };
 
 }  // namespace
 
 int run(Context& context, const ReportOptions& options) {
+  context.out.filter_lines([is_json = context.json()](std::string_view line) {
+    return filter_report_line(line, is_json);
+  });
   Report(context, options).write();
   context.out.flush();
   return kExitOk;

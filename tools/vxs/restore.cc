@@ -277,15 +277,23 @@ std::string refusal_of(const reader::NodeChange& change, const OldNode& old,
   return change.created ? writers.objection_to_return(change.path) : writers.objection(change.path);
 }
 
+/// Adds to `skipped` one message for each value that cannot be restored.
 reader::ReadResult<std::vector<Restoration>> plan(Transaction& transaction,
                                                   const std::vector<OldNode>& nodes,
-                                                  std::size_t above, const Writers& writers) {
+                                                  std::size_t above, const Writers& writers,
+                                                  std::vector<std::string>& skipped) {
   std::vector<Restoration> steps;
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     const OldNode& old = nodes[i];
     const auto now = transaction.read(old.path);
     if (!now) return tl::make_unexpected(now.error());
     if (*now && i < above) continue;
+    if (!old.has_value) {
+      skipped.push_back(fmt::format(
+          "skipped the value of {}: it is masked or omitted in the history; {}", old.path,
+          *now ? "the node keeps its current value"
+               : "--force creates the node with an empty value"));
+    }
     Restoration step;
     reader::NodeChange& change = step.change;
     change.path = old.path;
@@ -372,7 +380,8 @@ reader::ReadResult<std::optional<int>> try_once(Context& context, const RestoreO
     return reader::unreadable(
         fmt::format("the daemon refused a transaction: {}", std::strerror(errno)));
   }
-  const auto steps = plan(transaction, past.nodes, past.above, past.writers);
+  std::vector<std::string> skipped;
+  const auto steps = plan(transaction, past.nodes, past.above, past.writers, skipped);
   if (!steps) return tl::make_unexpected(steps.error());
   const auto refused =
       std::ranges::count_if(*steps, [](const Restoration& step) { return !step.refusal.empty(); });
@@ -388,8 +397,10 @@ reader::ReadResult<std::optional<int>> try_once(Context& context, const RestoreO
     if (!*done) return std::nullopt;
   }
   print(context, *steps, applies);
+  for (const std::string& message : skipped) std::cerr << "vxs: " << printable(message) << '\n';
   if (steps->empty()) {
-    std::cerr << "vxs: all is as it was then\n";
+    std::cerr << (skipped.empty() ? "vxs: all is as it was then\n"
+                                  : "vxs: nothing else to restore\n");
   } else if (refused != 0 && !options.force) {
     std::cerr << "vxs: nothing was changed, because of what is refused; choose a path without it, "
                  "or say --force\n";

@@ -1,0 +1,153 @@
+// Credentials inside values, end to end: vxs report, restore and redact, and recovery from Git.
+#include <gmock/gmock.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <nlohmann/json.hpp>
+
+#include "tests/support/patience.hh"
+#include "tests/support/requests.hh"
+#include "tests/support/vxenstored_process.hh"
+#include "tests/support/wire_client.hh"
+#include "tests/tools/fixture.hh"
+#include "tools/vxs/json.hh"
+#include "tools/vxs/report_filter.hh"
+
+namespace vxs::test {
+namespace {
+
+class SecretsTest : public testing::Test {
+ protected:
+  static constexpr const char* kTarget = "aio:rbd:vms/db1:id=libvirt:key=hunter2/+==:mon_host=h";
+  static constexpr const char* kMasked = "aio:rbd:vms/db1:id=libvirt:key=<redacted>:mon_host=h";
+  static constexpr const char* kParams = "/local/domain/0/backend/qdisk/5/768/params";
+
+  [[nodiscard]] Outcome vxs(const std::vector<std::string>& arguments) const {
+    return run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_.dir()}, {"XENSTORED_PATH", ""}});
+  }
+  void put(const std::string& path, const std::string& value) const {
+    support::WireClient client(daemon_.socket_path());
+    ASSERT_EQ(support::write(client, path, value), "");
+  }
+  [[nodiscard]] std::string get(const std::string& path) const {
+    support::WireClient client(daemon_.socket_path());
+    return support::read(client, path);
+  }
+  /// Waits until the history has every earlier write, and returns its newest sequence number.
+  std::string sync() {
+    const std::string value = std::to_string(++syncs_);
+    put("/sync", value);
+    EXPECT_TRUE(support::eventually([&] {
+      return vxs({"at", "now", "read", "/sync"}).out == value + "\n";
+    }));
+    return SampleTest::objects(vxs({"--json", "log", "-n", "1"}).out).at(0)["seq"].dump();
+  }
+  void disable_redaction() {
+    const std::string file = daemon_.dir() + "/config.toml";
+    std::ofstream(file) << "[history]\nredact-secrets = false\n";
+    daemon_.options().args = {"--config", file};
+    daemon_.restart();
+  }
+  /// Adds a VM whose disk never connects, so that the diagnosis quotes `params`.
+  void add_vm() {
+    const std::string front = "/local/domain/5/device/vbd/768";
+    const std::string back = "/local/domain/0/backend/qdisk/5/768";
+    put("/local/domain/5/name", "db1");
+    put(front + "/backend", back);
+    put(front + "/state", "1");
+    put(back + "/frontend", front);
+    put(kParams, kTarget);
+    put(back + "/state", "1");
+    put("/local/domain/0/backend/vbd/6/768/hotplug-error",
+        "iscsi://u%hunter2-which-is-cut-off-in-the-commit-message@h/i/0 does not exist.");
+    put("/vm/1/vncpasswd", "hunter2");
+    sync();
+  }
+  [[nodiscard]] bool history_has_secret() const {
+    const std::string command = "cd " + daemon_.history_dir() +
+                                " && (git cat-file --batch-all-objects --batch;"
+                                " cat vxenstored/index/* 2>/dev/null) | grep -aq hunter2";
+    return std::system(command.c_str()) == 0;
+  }
+
+  support::VxenstoredProcess daemon_;
+  int syncs_ = 0;
+};
+
+TEST_F(SecretsTest, ReportMasksAnUnredactedHistory) {
+  disable_redaction();
+  add_vm();
+  ASSERT_THAT(vxs({"why", "db1"}).out, testing::HasSubstr(kTarget));
+  for (const std::vector<std::string>& command : {std::vector<std::string>{"report", "db1"},
+                                                  {"report", "db1", "--values"},
+                                                  {"--color", "always", "report", "db1"},
+                                                  {"--json", "report", "db1"},
+                                                  {"--json", "report", "db1", "--values"}}) {
+    const std::string out = vxs(command).out;
+    EXPECT_THAT(out, testing::Not(testing::HasSubstr("hunter2")));
+    EXPECT_THAT(out, testing::HasSubstr(kMasked));
+    if (command[0] != "--json") continue;
+    for (const auto& object : SampleTest::objects(out)) EXPECT_TRUE(object.is_object());
+  }
+}
+
+TEST(ReportFilter, MasksNestedAndBase64Strings) {
+  const auto line = [](const std::string& secret) {
+    tools::Json inner{{"number", 1}, {"list", {"a,password=" + secret}}};
+    tools::add_bytes(inner, "text", "\xff rbd:a:key=" + secret + ":id=b");
+    return tools::Json{{"cause", inner}}.dump();
+  };
+  EXPECT_EQ(tools::filter_report_line(line("hunter2"), true), line("<redacted>"));
+}
+
+TEST_F(SecretsTest, HistoryIsMaskedByDefault) {
+  add_vm();
+  EXPECT_FALSE(history_has_secret());
+  EXPECT_EQ(vxs({"at", "now", "read", kParams}).out, std::string(kMasked) + '\n');
+  EXPECT_EQ(get(kParams), kTarget);
+  EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
+}
+
+TEST_F(SecretsTest, RedactWithoutAPathCleansAnExistingHistory) {
+  disable_redaction();
+  add_vm();
+  ASSERT_TRUE(history_has_secret());
+  const Outcome outcome = vxs({"redact", "--history"});
+  EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
+  EXPECT_FALSE(history_has_secret());
+  EXPECT_EQ(vxs({"at", "now", "read", kParams}).out, std::string(kMasked) + '\n');
+  EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
+}
+
+TEST_F(SecretsTest, RestoreSkipsMaskedValuesEvenWithForce) {
+  put("/tool/a/params", kTarget);
+  put("/tool/b/params", kTarget);
+  put("/tool/c/params", kMasked);  // the client's own text, which is complete
+  const std::string then = sync();
+  put("/tool/a/params", "newer");
+  put("/tool/c/params", "newer");
+  support::WireClient client(daemon_.socket_path());
+  ASSERT_FALSE(client.call(support::kRm, support::zstrings({"/tool/b"})).is_error());
+  sync();
+  EXPECT_EQ(vxs({"restore", "/tool", "--at", then, "--apply"}).exit_code, 1);
+  const Outcome outcome = vxs({"restore", "/tool", "--at", then, "--apply", "--force"});
+  EXPECT_THAT(outcome.err, testing::HasSubstr("skipped the value of /tool/a/params: it is masked"));
+  EXPECT_THAT(outcome.err, testing::HasSubstr("skipped the value of /tool/b/params: it is masked"));
+  EXPECT_EQ(get("/tool/a/params"), "newer");
+  EXPECT_EQ(get("/tool/b/params"), "");
+  EXPECT_EQ(get("/tool/c/params"), kMasked);
+}
+
+TEST_F(SecretsTest, RecoveryFromGitLeavesMaskedValuesEmpty) {
+  add_vm();
+  daemon_.kill9();
+  std::filesystem::remove_all(daemon_.journal_dir());
+  daemon_.restart();
+  EXPECT_EQ(get("/local/domain/5/name"), "db1");
+  EXPECT_EQ(get(kParams), "");
+  EXPECT_THAT(daemon_.output(), testing::HasSubstr(std::string("the value of ") + kParams));
+}
+
+}  // namespace
+}  // namespace vxs::test
