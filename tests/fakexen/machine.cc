@@ -175,6 +175,14 @@ Result<void> Machine::shutdown(uint32_t domid, uint32_t reason) {
   return {};
 }
 
+Result<void> Machine::set_handle(uint32_t domid, const Uuid& handle) {
+  const Lock lock(*state_);
+  DomainState* domain = find(domid);
+  if (domain == nullptr) return tl::unexpected(ESRCH);
+  domain->handle = handle;
+  return {};
+}
+
 Result<void> Machine::resume(uint32_t domid) {
   const Lock lock(*state_);
   DomainState* domain = find(domid);

@@ -68,6 +68,8 @@ class Machine {
   Result<Domain> create_domain(uint32_t domid, const Uuid& handle, bool has_ring = true);
   /// As a SCHEDOP_shutdown of the guest; raises VIRQ_DOM_EXC. ESRCH.
   Result<void> shutdown(uint32_t domid, uint32_t reason);
+  /// As XEN_DOMCTL_setdomainhandle: raises no VIRQ, and leaves pages and ports alone. ESRCH.
+  Result<void> set_handle(uint32_t domid, const Uuid& handle);
   /// As XEN_DOMCTL_resumedomain: runs on. ESRCH.
   Result<void> resume(uint32_t domid);
   /// All of them at one moment: their ports close, they are dying; VIRQ_DOM_EXC is raised. Each is

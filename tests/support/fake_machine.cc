@@ -39,6 +39,10 @@ fakexen::Domain FakeMachine::create_domain(uint32_t domid, const fakexen::Uuid& 
   return checked(machine_.create_domain(domid, handle, has_ring), "create_domain");
 }
 
+void FakeMachine::set_handle(uint32_t domid, const fakexen::Uuid& handle) {
+  checked(machine_.set_handle(domid, handle), "set_handle");
+}
+
 void FakeMachine::shutdown(uint32_t domid, ShutdownReason reason) {
   checked(machine_.shutdown(domid, reason), "shutdown");
 }

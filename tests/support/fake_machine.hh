@@ -33,6 +33,7 @@ class FakeMachine {
   // A domain with a handle no other has, or with a given one.
   fakexen::Domain create_domain(uint32_t domid);
   fakexen::Domain create_domain(uint32_t domid, const fakexen::Uuid& handle, bool has_ring = true);
+  void set_handle(uint32_t domid, const fakexen::Uuid& handle);
   void shutdown(uint32_t domid, ShutdownReason reason = kPoweroff);
   void resume(uint32_t domid);
   // At one moment, as a guest and its stub domain die together. They are gone when the daemon has
