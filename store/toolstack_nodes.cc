@@ -37,6 +37,17 @@ std::optional<std::array<std::uint8_t, 16>> handle_in(std::string_view text) noe
 
 }  // namespace
 
+std::string uuid_text(const std::array<std::uint8_t, 16>& handle) {
+  constexpr std::string_view kHex = "0123456789abcdef";
+  std::string text;
+  for (std::size_t i = 0; i < handle.size(); ++i) {
+    if (i == 4 || i == 6 || i == 8 || i == 10) text += '-';
+    text += kHex[handle[i] >> 4U];
+    text += kHex[handle[i] & 15U];
+  }
+  return text;
+}
+
 ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid) {
   std::string home;
   protocol::append_domain_path(domid, home);

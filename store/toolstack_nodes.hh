@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdint>
 #include <optional>
+#include <string>
 
 #include "protocol/ids.hh"
 #include "store/tree.hh"
@@ -21,5 +22,8 @@ struct ToolstackNodes {
 
 /// Nodes that are missing, or are no such texts, count as not known.
 [[nodiscard]] ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid);
+
+/// Formats a handle as Xen's tools print it.
+[[nodiscard]] std::string uuid_text(const std::array<std::uint8_t, 16>& handle);
 
 }  // namespace vxs::store

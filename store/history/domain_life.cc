@@ -5,6 +5,7 @@
 
 #include "store/history/git_path.hh"
 #include "store/history/time_text.hh"
+#include "store/toolstack_nodes.hh"
 
 namespace vxs::store {
 namespace {
@@ -24,25 +25,22 @@ std::string time_text(std::int64_t time_us) {
   return text;
 }
 
-/// As Xen's tools print it.
-std::string uuid_text(const std::array<std::uint8_t, 16>& handle) {
-  constexpr std::string_view kHex = "0123456789abcdef";
-  std::string text;
-  for (std::size_t i = 0; i < handle.size(); ++i) {
-    if (i == 4 || i == 6 || i == 8 || i == 10) text += '-';
-    text += kHex[handle[i] >> 4U];
-    text += kHex[handle[i] & 15U];
-  }
-  return text;
-}
-
-/// What does not change during a life.
+/// The first lines of a domain's file.
 std::string identity(Incarnation incarnation, const std::array<std::uint8_t, 16>& handle) {
   std::string text;
   append_line(text, "incarnation", std::to_string(incarnation));
   const bool has_handle = std::ranges::any_of(handle, [](std::uint8_t byte) { return byte != 0; });
   if (has_handle) append_line(text, "uuid", uuid_text(handle));
   return text;
+}
+
+/// `text` with its first lines replaced by identity().
+std::string with_identity(std::string_view text, Incarnation incarnation,
+                          const std::array<std::uint8_t, 16>& handle) {
+  while (text.starts_with("incarnation ") || text.starts_with("uuid ")) {
+    text.remove_prefix(std::min(text.find('\n'), text.size() - 1) + 1);
+  }
+  return identity(incarnation, handle) + std::string(text);
 }
 
 std::string without_shutdown(std::string_view text) {
@@ -74,7 +72,10 @@ class Step {
   /// Another life ends the one before, whose end the journal may not have.
   std::optional<LifeStep> operator()(const DomainKnown& change) const {
     const std::string_view before = life_value(text_, "incarnation");
-    return before == std::to_string(change.incarnation) ? std::nullopt : end(change.domid);
+    if (before != std::to_string(change.incarnation)) return end(change.domid);
+    std::string text = with_identity(text_, change.incarnation, change.handle);
+    if (text == text_) return std::nullopt;
+    return LifeStep{change.domid, std::move(text), "uuid-changed"};
   }
   template <typename Other>
   std::optional<LifeStep> operator()(const Other&) const {
@@ -112,7 +113,7 @@ std::optional<LifeStep> next_life(std::string_view text, const StateChange& chan
 }
 
 std::string present_life(std::string_view text, const DomainLife& life) {
-  std::string present(text);
+  std::string present = with_identity(text, life.incarnation, life.handle);
   if (life_value(text, "incarnation") != std::to_string(life.incarnation)) {
     present = identity(life.incarnation, life.handle);
     append_line(present, "introduced", kNotKnown);

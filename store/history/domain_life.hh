@@ -28,7 +28,7 @@ struct DomainLife {
 struct LifeStep {
   DomId domid = 0;
   std::string text;   ///< the new file; "": none
-  std::string event;  ///< "introduced", "shutdown crash", "resumed", "released"
+  std::string event;  ///< "introduced", "shutdown crash", "resumed", "uuid-changed", "released"
 };
 /// The domain that a change may be about; nothing for any other change.
 [[nodiscard]] std::optional<DomId> life_of(const StateChange& change) noexcept;

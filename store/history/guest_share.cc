@@ -47,7 +47,19 @@ void GuestShare::follow(const StateRecord& record) {
   if (known == nullptr) return;
   const auto now = budgets_.find(known->domid);
   if (now != budgets_.end() && now->second.incarnation == known->incarnation) {
-    now->second.handle = known->handle;  // said again
+    Budget& budget = now->second;
+    if (budget.handle == known->handle) return;
+    // xenopsd changes the handle before it destroys a domain, and after a migration. The debt stays
+    // with the old handle too, and the debt of the new handle applies, so that a reboot or a local
+    // migration does not reset the quota.
+    earn(budget, record.time_us);
+    if (budget.handle != Handle{}) ended_.insert_or_assign(budget.handle, budget);
+    if (const auto before = ended_.extract(known->handle)) {
+      earn(before.mapped(), record.time_us);
+      if (before.mapped().left < budget.left) budget = before.mapped();
+    }
+    budget.incarnation = known->incarnation;
+    budget.handle = known->handle;
     return;
   }
   end_life(known->domid, record.time_us);

@@ -25,8 +25,8 @@ struct CommitRequests {
   bool complete = true;  ///< false if the commit lists only the first of them
 
   /// The op if all requests have the same, "transaction" or "several" if not; "split", "snapshot"
-  /// or "gap" for commits of the store; "introduced", "shutdown", "resumed" or "released" for those
-  /// of a domain's life; "" if the commit says nothing.
+  /// or "gap" for commits of the store; "introduced", "shutdown", "resumed", "uuid-changed" or
+  /// "released" for those of a domain's life; "" if the commit says nothing.
   std::string summary;
 };
 [[nodiscard]] CommitRequests requests_of(const HistoryCommit& commit);

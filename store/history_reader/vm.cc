@@ -3,10 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cctype>
 #include <optional>
 #include <vector>
 
 #include "store/history/commit_message.hh"
+#include "store/history/domain_life.hh"
+#include "store/history/tree_text.hh"
 #include "store/history/xen_path.hh"
 #include "store/history_reader/fold.hh"
 #include "store/history_reader/line.hh"
@@ -48,6 +51,7 @@ struct Wanted {
   std::optional<std::string> whole_name;   ///< nothing: it was typed as commits show it
   std::optional<DomId> domid;              ///< nothing: any
   std::optional<Incarnation> incarnation;  ///< nothing: any
+  std::string uuid;                        ///< in lower case, if the name may also be a UUID
   std::string moment;                      ///< "": none
 
   [[nodiscard]] bool is_domid() const { return name.empty() && domid && !incarnation; }
@@ -85,6 +89,9 @@ std::optional<Wanted> parse(std::string_view text) {
   const bool is_printed = text.starts_with('"') || text.ends_with("…");
   wanted.name = is_printed ? std::string(text) : shown_value(text);
   if (!is_printed) wanted.whole_name = text;
+  if (looks_like_uuid(text) && !wanted.domid) {
+    for (const char c : text) wanted.uuid += static_cast<char>(std::tolower(c));
+  }
   return text.empty() ? std::nullopt : std::optional(wanted);
 }
 
@@ -140,7 +147,7 @@ class Finder {
     const TreeView tree(repository_, head->tree);
     auto domid = wanted_.domid;
     if (!wanted_.name.empty()) {
-      const auto named = find_named(tree);
+      const auto named = find_named(head->tree);
       if (!named) return tl::make_unexpected(named.error());
       domid = *named;
     }
@@ -162,6 +169,9 @@ class Finder {
           std::optional<DomId> domid;
           if (wanted_.name.empty()) {
             if (introduces(commit, wanted_)) domid = wanted_.domid;
+          } else if (!commit.trailer("Life").empty()) {
+            const auto about = static_cast<DomId>(commit.number("Domain").value_or(0));
+            if (has_uuid(commit.tree, about)) domid = about;
           } else {
             const std::vector<DomId> named = named_by(commit, wanted_);
             const auto is_it = [&](DomId each) { return wanted_.is_name_in(tree, each); };
@@ -198,14 +208,21 @@ class Finder {
   }
 
  private:
+  [[nodiscard]] bool has_uuid(const ObjectId& tree, DomId domid) const {
+    return !wanted_.uuid.empty() &&
+           life_value(domain_file(repository_, tree, domid), "uuid") == wanted_.uuid;
+  }
+
   [[nodiscard]] bool may_begin(const CommitKey& key) const {
+    if (!wanted_.uuid.empty() && key.kind == CommitKey::Kind::kLife) return true;
     if (!wanted_.name.empty()) {
       return key.kind == CommitKey::Kind::kNamed && key.text == wanted_.name;
     }
     return key.kind == CommitKey::Kind::kLife && key.text == std::to_string(*wanted_.domid);
   }
 
-  ReadResult<std::optional<DomId>> find_named(const TreeView& tree) {
+  ReadResult<std::optional<DomId>> find_named(const ObjectId& root) {
+    const TreeView tree(repository_, root);
     if (wanted_.domid) {
       return wanted_.is_name_in(tree, *wanted_.domid) ? wanted_.domid : std::nullopt;
     }
@@ -218,7 +235,7 @@ class Finder {
       const auto domid = whole_number<DomId>(child.name);
       const TreeView home(repository_, child.node.id);  // its nodes are found there at once
       if (domid && child.node.kind == HistoryNode::Kind::kDirectory &&
-          wanted_.is_name(name_at(home, "/name"))) {
+          (wanted_.is_name(name_at(home, "/name")) || has_uuid(root, *domid))) {
         return domid;
       }
     }
@@ -231,6 +248,30 @@ class Finder {
 };
 
 }  // namespace
+
+bool looks_like_uuid(std::string_view text) noexcept {
+  constexpr std::string_view kForm = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+  return std::ranges::equal(text, kForm, [](char c, char form) {
+    return form == '-' ? c == '-' : std::isxdigit(static_cast<unsigned char>(c)) != 0;
+  });
+}
+
+std::string domain_file(const Repository& repository, const ObjectId& tree, DomId domid) {
+  const std::string path = life_path(domid);
+  ObjectId id = tree;
+  for (std::size_t at = 0; at < path.size();) {
+    const std::size_t end = std::min(path.find('/', at), path.size());
+    const auto directory = repository.tree(id);
+    const auto entry = directory
+                           ? find_entry(*directory, std::string_view(path).substr(at, end - at))
+                           : std::nullopt;
+    if (!entry) return {};
+    id = entry->id;
+    at = end + 1;
+  }
+  const auto text = repository.blob(id);
+  return text ? std::string(*text) : std::string();
+}
 
 std::string vm_name_in(const TreeView& tree, DomId domid) {
   return vm_name(whole_name_in(tree, domid));

@@ -24,12 +24,20 @@ struct VmLife {
 /// Understands
 ///   5, dom5        the domid, in all its lives
 ///   web1, web1/7   the VM of that name (and domid): the one that is there, else the last one
+///   a UUID         the domain that has it, else the last one that had it
 ///   dom5#161       the life with that incarnation
 /// and behind each of them @MOMENT (moment.hh): the life at that time. `now` is the commit that "is
 /// there" means. A name that is not there costs a look at all commits before it, unless `ever` is
 /// false: then it is not found. Errors: kNotFound, kUsage, kUnreadable.
 [[nodiscard]] ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now,
                                          std::string_view text, bool ever = true);
+
+/// Whether `text` has the form of a UUID.
+[[nodiscard]] bool looks_like_uuid(std::string_view text) noexcept;
+
+/// The domain's file in `.special/domains` of a commit's tree; "" if it has none.
+[[nodiscard]] std::string domain_file(const Repository& repository, const ObjectId& tree,
+                                      DomId domid);
 
 /// Whether a tree has the nodes of that life, and not those of another VM with its domid. Of all
 /// lives of a domid: true.

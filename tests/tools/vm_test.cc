@@ -123,6 +123,33 @@ TEST_F(VxsVmTest, TopCountsEachLifeOfADomidByItselfAndWithinTheRange) {
       testing::StartsWith("30 changes"));
 }
 
+TEST_F(VxsVmTest, AVmWhoseUuidChangedIsOneVmAndIsFoundByEitherUuid) {
+  const std::string temporary = "a1000000-0000-0000-0000-000000000000";
+  const std::string final = "A2000000-0000-0000-0000-000000000000";
+  start(3, "moved");
+  scenario.state(
+      store::DomainIntroduced{.domid = 3, .incarnation = 9, .connection = 9, .handle = {0xa1}});
+  scenario.state(store::DomainKnown{.domid = 3, .incarnation = 9, .handle = {0xa2}});
+  flush();
+  const auto expect_found = [&] {
+    const std::string listed = vxs({"lives", "moved"}).out;
+    EXPECT_EQ(listed.find("moved/3"), listed.rfind("moved/3")) << listed;
+    EXPECT_THAT(listed, HasSubstr("moved/3"));
+    for (const std::string& uuid : {temporary, final}) {
+      EXPECT_EQ(vxs({"lives", uuid}).out, listed);
+      EXPECT_THAT(vxs({"why", uuid}).out, HasSubstr("moved"));
+      EXPECT_THAT(seqs({"--vm", uuid, "--op", "uuid-changed"}), ElementsAre(14));
+    }
+  };
+  expect_found();
+  scenario.remove("/local/domain/3");
+  scenario.state(store::DomainGone{3});
+  start(3, "successor");
+  flush();
+  expect_found();
+  EXPECT_EQ(vxs({"why", "a3000000-0000-0000-0000-000000000000"}).exit_code, 1);
+}
+
 TEST_F(VxsVmTest, NamesThatBeginAlikeAreOfDifferentVms) {
   const std::string same(40, 'v');  // commits show less of it
   start(3, same + "-one");          // 12

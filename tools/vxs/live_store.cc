@@ -1,9 +1,11 @@
 #include "tools/vxs/live_store.hh"
 
 #include <fmt/format.h>
+#include <strings.h>
 
 #include <utility>
 
+#include "store/history_reader/vm.hh"
 #include "tools/vxs/context.hh"
 
 extern "C" {  // the header has no guard for C++
@@ -39,6 +41,10 @@ std::string find_home(xs_handle* store, const std::string& vm) {
     const std::string domid = domids.get()[i];
     std::string home = homes + '/' + domid;
     if (vm == domid || vm == "dom" + domid) return home;
+    if (reader::looks_like_uuid(vm)) {
+      const auto link = read_node(store, home + "/vm");
+      if (link && *link && strcasecmp((**link).c_str(), ("/vm/" + vm).c_str()) == 0) return home;
+    }
     const auto name = read_node(store, home + "/name");
     if (name && *name && (vm == **name || vm == **name + '/' + domid)) return home;
   }

@@ -12,6 +12,7 @@
 #include "store/history/xen_path.hh"
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/main_line.hh"
+#include "store/history_reader/vm.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/life_places.hh"
@@ -110,6 +111,12 @@ class Lives {
     if (!newest) return tl::make_unexpected(newest.error());
     newest_ = *newest;
     LifeQuery query{.vm = options_.vm, .left = options_.left};
+    if (reader::looks_like_uuid(options_.vm)) {
+      const auto vm = reader::find_vm(repository_, newest_.id, options_.vm);
+      if (!vm) return tl::make_unexpected(vm.error());
+      by_uuid_ = *vm;
+      query.vm = std::to_string(vm->domid);
+    }
     if (const auto done = set_range(repository_, options_.since, "", query.range); !done) {
       return done;
     }
@@ -140,7 +147,9 @@ class Lives {
     Row row{.life = *std::move(life), .diagnosis = {}, .is_gone = false, .left = {}};
     row.diagnosis = diagnosis::diagnose(row.life);
     if (const auto done = add_end(row); !done) return done;
-    if (is_vm(row) && is_wanted(row)) {
+    const bool fits_uuid = !by_uuid_ || (place.domid == by_uuid_->domid &&
+                                         place.seq >= by_uuid_->from && place.seq <= by_uuid_->to);
+    if (is_vm(row) && is_wanted(row) && fits_uuid) {
       ++count_;
       print(row);
     }
@@ -176,8 +185,8 @@ class Lives {
     const std::string& vm = options_.vm;
     const std::string domid = std::to_string(row.life.domid);
     return (!options_.left || !row.left.empty()) &&
-           (vm.empty() || vm == name_of(row.life) || vm == label_of(row.life) || vm == domid ||
-            vm == "dom" + domid);
+           (vm.empty() || by_uuid_ || vm == name_of(row.life) || vm == label_of(row.life) ||
+            vm == domid || vm == "dom" + domid);
   }
 
   void print(const Row& row) {
@@ -249,6 +258,7 @@ class Lives {
   Context& context_;
   const LivesOptions& options_;
   const reader::Repository& repository_;
+  std::optional<reader::VmLife> by_uuid_;  ///< set if the VM was given by its UUID
   reader::CommitHead newest_;
   std::map<DomId, Later> later_;  ///< the life after the one that is looked for
   std::uint64_t count_ = 0;

@@ -88,8 +88,8 @@ bool LogMatch::may_be_op(const store::CommitKey& key) const {
   if (op_ == "write") return key.kind == Kind::kWritten || key.kind == Kind::kAll;
   if (op_ == "create" || op_ == "perms") return key.kind == Kind::kMade || key.kind == Kind::kAll;
   if (op_ == "rm") return key.kind == Kind::kAll;
-  const bool is_life =
-      op_ == "introduced" || op_ == "shutdown" || op_ == "resumed" || op_ == "released";
+  const bool is_life = op_ == "introduced" || op_ == "shutdown" || op_ == "resumed" ||
+                       op_ == "uuid-changed" || op_ == "released";
   return !is_life || key.kind == Kind::kLife;
 }
 

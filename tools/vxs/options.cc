@@ -13,8 +13,8 @@ namespace {
 constexpr const char* kMoments =
     "A MOMENT is a Seq (1234), a commit id, an age (-5m, -2h30m), a time\n"
     "(2026-11-22T07:24:05, 07:24, @1700000000), a pin's name or now.\n"
-    "A VM is a name (web1, web1/7), a domid (7, dom7), or one of its lives (dom7#161, "
-    "web1@07:24).\n"
+    "A VM is a name (web1, web1/7), a UUID, a domid (7, dom7), or one of its lives\n"
+    "(dom7#161, web1@07:24).\n"
     "A PATH may be in a VM's home: web1:device/vif/0/state.\n"
     "Exit status: 0 ok, 1 not found or a finding, 2 usage, 3 unreadable.";
 
@@ -80,7 +80,8 @@ void add_log(CLI::App& app, Parsed& parsed) {
                   "Only what is about this VM: its nodes, its devices, its life")
       ->type_name("VM");
   log->add_option("--op", parsed.log.op,
-                  "Only create, write, rm or perms; or introduced, shutdown, resumed, released")
+                  "Only create, write, rm or perms; or introduced, shutdown, resumed, "
+                  "uuid-changed, released")
       ->type_name("OP");
   log->add_option("--value", parsed.log.value, "Only values that have this text in them")
       ->type_name("TEXT");

@@ -16,6 +16,7 @@
 #include "store/history/xen_path.hh"
 #include "store/history_reader/main_line.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/vm.hh"
 #include "store/history_reader/whole_number.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
@@ -57,20 +58,8 @@ Perms as_shown(Perms perms) {
 /// The life that the domain is in, as a commit's tree says; nothing: there is no such domain.
 std::optional<Incarnation> incarnation_in(const reader::Repository& repository,
                                           const store::ObjectId& root, DomId domid) {
-  const std::string path = store::life_path(domid);
-  store::ObjectId id = root;
-  for (std::size_t at = 0; at < path.size();) {
-    const std::size_t end = std::min(path.find('/', at), path.size());
-    const auto tree = repository.tree(id);
-    const auto entry =
-        tree ? store::find_entry(*tree, std::string_view(path).substr(at, end - at)) : std::nullopt;
-    if (!entry) return std::nullopt;
-    id = entry->id;
-    at = end + 1;
-  }
-  const auto text = repository.blob(id);
-  return text ? reader::whole_number<Incarnation>(store::life_value(*text, "incarnation"))
-              : std::nullopt;
+  const std::string text = reader::domain_file(repository, root, domid);
+  return reader::whole_number<Incarnation>(store::life_value(text, "incarnation"));
 }
 
 /// What was there at a moment, at and below a path, and what of it may come back.

@@ -82,6 +82,20 @@ TEST_F(GuestShareTest, ARebootGivesNothing) {
   EXPECT_FALSE(share.is_beyond(6, 4, kStartUs + GuestShare::kDayUs)) << "a day later";
 }
 
+TEST_F(GuestShareTest, ChangingTheHandleDoesNotResetTheQuota) {
+  known(5, 1, 77, kStartUs);
+  share.charge(5, 1000);
+  known(5, 1, 0xde, kStartUs);  // as xenopsd does before it destroys a domain
+  EXPECT_TRUE(share.is_beyond(5, 1, kStartUs));
+  gone(5, kStartUs);
+  known(6, 2, 77, kStartUs);
+  EXPECT_TRUE(share.is_beyond(6, 2, kStartUs)) << "after a reboot";
+  known(7, 3, 1, kStartUs);
+  known(6, 2, 2, kStartUs);
+  known(7, 3, 77, kStartUs);
+  EXPECT_TRUE(share.is_beyond(7, 3, kStartUs)) << "after a migration within the host";
+}
+
 TEST_F(GuestShareTest, TheNextProcessGoesOnWithThoseBeyondTheirs) {
   (void)share.is_beyond(5, 9, kStartUs);
   share.charge(5, 1000);

@@ -95,6 +95,24 @@ TEST_F(HistoryLivesTest, ADomainThatAnEarlierVersionIntroducedCrashesAllTheSame)
   expect_good();
 }
 
+TEST_F(HistoryLivesTest, AChangedHandleUpdatesTheFileOfTheSameDomain) {
+  const DomainKnown changed{.domid = 1, .incarnation = 7, .handle = {0xa1}};
+  add_all({DomainIntroduced{.domid = 1, .incarnation = 7, .handle = kHandle}, changed, changed});
+  publish();
+  EXPECT_EQ(log("--reverse --format=%s main -- .special/domains"),
+            "dom1 introduced\ndom1 uuid-changed\n");
+  const std::string rest = "\nintroduced 2026-12-19T22:35:38.909123Z\n";
+  EXPECT_EQ(git_ok(repository, "show main:.special/domains/~0xx/1"),
+            "incarnation 7\nuuid a1000000-0000-0000-0000-000000000000" + rest);
+  const std::vector<store::DomainLife> now{{.domid = 1, .incarnation = 7, .handle = {0xa2}}};
+  ASSERT_TRUE(writer->add_snapshot(scenario.tree(), next + 9, kStart, next, next + 9, 10,
+                                   "disk full", now));
+  publish();
+  EXPECT_EQ(git_ok(repository, "show main:.special/domains/~0xx/1"),
+            "incarnation 7\nuuid a2000000-0000-0000-0000-000000000000" + rest);
+  expect_good();
+}
+
 TEST_F(HistoryLivesTest, ASnapshotHasTheDomainsThatAreThereNow) {
   add_all({DomainIntroduced{.domid = 1, .incarnation = 7}, DomainIntroduced{.domid = 2}});
   const std::string before = [&] {

@@ -12,7 +12,7 @@ const wanted = [
   ['since', 'Since', '22:35, -5m'],
   ['until', 'Until', '22:40, now'],
 ];
-const operations = ['', 'create', 'write', 'rm', 'perms', 'introduced', 'shutdown', 'resumed', 'released'];
+const operations = ['', 'create', 'write', 'rm', 'perms', 'introduced', 'shutdown', 'resumed', 'uuid-changed', 'released'];
 
 function Filters({ fields }) {
   const submit = (event) => {
