@@ -177,6 +177,8 @@ class Connection {
 
   void watch(std::uint32_t domid, bool (*change)(xs_handle*, const char*, const char*)) {
     const std::string token = std::to_string(domid);
+    // xenopsd gives a running domain another UUID during a migration.
+    change(handle_.get(), path_of(domid, "vm").c_str(), token.c_str());
     for (const std::string& node : nodes_) {
       change(handle_.get(), path_of(domid, node).c_str(), token.c_str());
     }

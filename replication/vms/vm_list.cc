@@ -1,5 +1,6 @@
 #include "replication/vms/vm_list.hh"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -48,13 +49,17 @@ void VmList::update(const Domains& domains, std::string_view clock) {
     if (!domain.vm.starts_with(kVmPath)) continue;
     std::string uuid = domain.vm.substr(kVmPath.size());
     if (!is_uuid(uuid)) continue;
-    const auto before = vms_.find(uuid);
-    const bool is_known = before != vms_.end() && before->second.domid == domid;
+    VmEntry vm{.uuid = uuid, .domid = domid, .since = std::string(clock), .nodes = domain.nodes};
+    auto before = vms_.find(uuid);
+    if (before == vms_.end() || before->second.domid != domid) {
+      // The UUID of a running domain may have changed.
+      before = std::ranges::find_if(vms_, [&vm](const auto& one) {
+        return one.second.domid == vm.domid && one.second.name() == vm.name();
+      });
+    }
+    if (before != vms_.end()) vm.since = before->second.since;
     // The later domain counts: one that restarts or moves within the host has two for a moment.
-    vms[uuid] = {.uuid = uuid,
-                 .domid = domid,
-                 .since = is_known ? before->second.since : std::string(clock),
-                 .nodes = domain.nodes};
+    vms[uuid] = std::move(vm);
   }
   for (const auto& [uuid, vm] : vms_) wanted_.erase(prefix_ + uuid);
   for (const auto& [uuid, vm] : vms) wanted_[prefix_ + uuid] = vm_to_json(vm);

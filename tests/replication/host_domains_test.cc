@@ -49,6 +49,10 @@ void follow(FakeMachine& machine, const std::string& socket) {
     return domains.size() == 2 && nodes.contains("control/shutdown") &&
            nodes.at("control/shutdown").size() == 128;
   }));
+  // The end of an incoming migration on XCP-ng.
+  machine.set_handle(6, {0xf1});
+  ASSERT_EQ(write(toolstack, "/local/domain/6/vm", "/vm/final"), "");
+  ASSERT_TRUE(shows(host, [](const Domains& domains) { return domains.at(6).vm == "/vm/final"; }));
   machine.destroy(5);
   ASSERT_TRUE(shows(host, [](const Domains& domains) { return !domains.contains(5); }));
 }
@@ -77,7 +81,7 @@ TEST(HostDomains, FollowsVxenstoredWhateverHappensToIt) {
   ASSERT_TRUE(eventually([&] { return !host.daemon().silent_since.empty(); }));
   EXPECT_FALSE(host.take());  // nobody says that the VMs are gone
   daemon.restart();
-  ASSERT_TRUE(shows(host, [](const Domains& domains) { return domains.at(6).vm == "/vm/x"; }));
+  ASSERT_TRUE(shows(host, [](const Domains& domains) { return domains.at(6).vm == "/vm/final"; }));
   EXPECT_EQ(host.daemon().silent_since, "");
 }
 

@@ -64,6 +64,16 @@ TEST_F(VmListTest, TellsOfVmsThatComeChangeAndGo) {
   EXPECT_EQ(commit(list_), 0);
 }
 
+TEST_F(VmListTest, AVmWhoseUuidChangesIsListedOnceAndKeepsItsStartTime) {
+  list_.adopt({});
+  list_.update({{5, web(1)}}, "t1");
+  commit(list_);
+  list_.update({{5, web(2)}}, "t2");
+  commit(list_);
+  EXPECT_EQ(value(uuid(1)), "none");
+  EXPECT_EQ(value(uuid(2)), json("web", 5, "t1"));
+}
+
 TEST_F(VmListTest, AVmThatRestartsIsNewAndADomainWithoutVmIsNone) {
   list_.adopt({});
   list_.update({{5, web(1)}}, "t1");
