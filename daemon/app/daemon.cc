@@ -165,7 +165,6 @@ process::StartResult<void> Daemon::recover_domains() {
                     std::strerror(watching.error())),
         watching.error());
   }
-  hypervisor_->drop_unclaimed();
   spdlog::info("serving {} rings of {} domains", rings_->ring_count(), now->size());
   return {};
 }

@@ -81,7 +81,11 @@ void Daemon::resume_connections() {
   recovered_.events.reset();
   // Clients that watch for the end of a domain are back, and hear of those that ended meanwhile.
   server_->clean_up_dead_domains();
-  if (hypervisor_) server_->lifecycle().scan_now();
+  if (hypervisor_) {
+    // Not earlier: until a domain's death is recorded, its closed channel may be the only evidence.
+    server_->lifecycle().drop_unclaimed_channels();
+    server_->lifecycle().scan_now();
+  }
   server_->forget_lost_sessions();
   end_pass();
 }

@@ -175,6 +175,7 @@ void Daemon::shut_down() {
   stop_reading();
   end_pass();
   finish_rings();
+  server_->lifecycle().refresh_handles();
   (void)answer_all();
   if (history_) stop_history();
   if (journal().damaged()) return;  // nothing in its directory is touched
@@ -211,6 +212,7 @@ void Daemon::stop_history() {
     loop_.run_once(true);
     end_pass();
   });
+  server_->lifecycle().refresh_handles();  // the wait may have taken seconds
   (void)answer_all();
   if (history_->durable_seq() < journal().safe_seq()) {
     spdlog::warn("history stops at Seq {} of {}; it continues at the next start",

@@ -36,6 +36,7 @@ tl::expected<void, std::string> Daemon::may_update() const {
 tl::expected<UpdateNote, std::string> Daemon::stop_for_update() {
   UpdateNote note;
   note.stopped_us = clock_.monotonic_us();
+  server_->lifecycle().refresh_handles();
   if (!answer_all()) {
     return tl::unexpected(std::string("The journal's last records did not become safe in time."));
   }
@@ -86,6 +87,7 @@ tl::expected<void, std::string> Daemon::come_to_rest() {
   }
   stop_reading();
   finish_rings();
+  server_->lifecycle().refresh_handles();
   if (!answer_all())
     return tl::make_unexpected("the journal's last records did not become safe in time");
   // History may be behind: it reads the rest from the journal when vxenstored runs here again.

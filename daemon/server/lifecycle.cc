@@ -13,6 +13,15 @@ namespace vxs::daemon {
 
 using protocol::Error;
 
+namespace {
+
+/// The reply to an INTRODUCE whose ring cannot be attached.
+Error introduce_error(const AttachError& error) {
+  return error.code == ENOSPC ? Error::kNospc : Error::kInval;
+}
+
+}  // namespace
+
 Lifecycle::Lifecycle(Server& server, Domains& domains, Hypervisor* hypervisor, Rings& rings,
                      LifecycleOptions options)
     : server_(server),
@@ -31,17 +40,6 @@ Lifecycle::Result<void> Lifecycle::record_step(const store::StateChange& change)
 }
 
 // --- who is known ------------------------------------------------------------
-
-bool Lifecycle::same_life(const Domain& domain, const DomainInfo& info) noexcept {
-  if (domain.unique_id != 0 && info.unique_id != 0) return domain.unique_id == info.unique_id;
-  return domain.handle == info.handle;
-}
-
-bool Lifecycle::told_by_number(DomId domid, const Domain& domain) const {
-  if (domain.unique_id == 0) return false;
-  const auto info = hypervisor_->domain(domid);
-  return !info || !*info || (*info)->unique_id != 0;  // one that is gone is the scan's
-}
 
 void Lifecycle::warn(Repeated kind, std::string_view sentence) {
   const auto line =
@@ -68,7 +66,7 @@ Lifecycle::Result<const Domain*> Lifecycle::know(DomId domid, Check check) {
     info = **answer;
   }
   if (domain != nullptr) {
-    if (same_life(*domain, info) && !dead_.contains(domid)) return domain;
+    if (!dead_.contains(domid) && confirm_identity(info)) return domain;
     // F8: another life has this domid. The old one goes first, or the new one would inherit.
     rings_.detach(domid);
     if (const auto gone = destroy(domid, "died"); !gone) {
@@ -132,7 +130,7 @@ Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Por
   if (domain.introduced) return introduce_again(domid, gfn, remote_port);
 
   const auto bound = rings_.attach(domid, remote_port, true);
-  if (!bound) return tl::unexpected(Error::kInval);
+  if (!bound) return tl::unexpected(introduce_error(bound.error()));
   const auto kept = record(store::DomainIntroduced{.domid = domid,
                                                    .incarnation = domain.incarnation,
                                                    .connection = server_.new_connection_id(),
@@ -181,7 +179,7 @@ Lifecycle::Result<void> Lifecycle::introduce_waiting(DomId domid, std::uint64_t 
                                                      Port remote_port) {
   if (!unattached_.contains(domid)) return tl::unexpected(Error::kInval);
   const auto bound = rings_.attach(domid, remote_port, true);
-  if (!bound) return tl::unexpected(Error::kInval);
+  if (!bound) return tl::unexpected(introduce_error(bound.error()));
   const Domain& domain = *domains_.find(domid);
   const auto kept = record_step(store::DomainIntroduced{.domid = domid,
                                                         .incarnation = domain.incarnation,
@@ -194,6 +192,7 @@ Lifecycle::Result<void> Lifecycle::introduce_waiting(DomId domid, std::uint64_t 
     return kept;
   }
   unattached_.erase(domid);
+  drop_unclaimed_channels();
   connect(domid, Rings::Begin::kFresh);
   apply_target(domid);
   server_.reset_ring(*connection_of(domain));

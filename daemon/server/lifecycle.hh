@@ -62,7 +62,8 @@ class Lifecycle {
   [[nodiscard]] Result<const Domain*> know(DomId domid, Check check);
   /// The incarnation a permission entry set now is about (B8.4); kNoent: there is no such domain.
   [[nodiscard]] Result<Incarnation> life_of(DomId domid, Check check);
-  /// B14, F2, F3, F5. Errors: kInval when there is no such domain, page or port.
+  /// B14, F2, F3, F5. Errors: kInval when there is no such domain, page or port; kNospc also when
+  /// no connection slot or event channel is free.
   [[nodiscard]] Result<void> introduce(DomId domid, std::uint64_t gfn, Port remote_port);
   /// B15, F6. REQUIRES: not permanent. Error: kNoent if it is not introduced.
   [[nodiscard]] Result<void> release(DomId domid);
@@ -85,6 +86,11 @@ class Lifecycle {
   void scan(std::span<const DomainInfo> now);
   /// The same after asking Xen; an answer that does not come is asked for again.
   void scan_now();
+  /// Records the handles that have changed. Xen does not signal such a change, and after a full
+  /// restart the recorded handle is all that identifies a domain.
+  void refresh_handles();
+  /// Calls refresh_handles() every few seconds. Call it from a timer that runs anyway.
+  void refresh_handles_if_due();
   /// Whether dead domains are left that clean_up_some() can go on with.
   [[nodiscard]] bool cleans_up() const noexcept { return cleans_up_; }
   /// Cleans up after dead domains, some hundred nodes at a time. In each pass of the loop while
@@ -102,6 +108,9 @@ class Lifecycle {
   /// still the same, with the watches they had. A running domain that is not in the state becomes
   /// known again if the tree names its handle. Without Xen: quotas and features only.
   void recover(std::span<const DomainInfo> now, const AttachOwn& attach_own);
+  /// Unbinds the inherited event channels that are no longer needed. A ring that waits to be
+  /// attached keeps its channel, as proof of its domain's identity.
+  void drop_unclaimed_channels() { hypervisor_->drop_unclaimed(unattached_); }
   /// Cleans up after the domains that recover() found gone, and removes the nodes of unknown
   /// domains, with a line in the log for each. Call it before the first request, and after all
   /// connections were resumed, so that they get the events.
@@ -125,11 +134,14 @@ class Lifecycle {
   /// permissions. One line of each kind is written in ten seconds, for all domains together.
   enum class Repeated : std::uint8_t { kNoAnswer, kNoList, kNoXen };
   void warn(Repeated kind, std::string_view sentence);
-  /// By Xen's number where both sides have one. A state may have numbers that Xen does not tell us,
-  /// since a C daemon heard them, and none that it does, since an earlier daemon did not: then by
-  /// the handle, to which a restart adds the port.
-  [[nodiscard]] static bool same_life(const Domain& domain, const DomainInfo& info) noexcept;
-  /// Whether same_life() went by the number: a port that is gone proves nothing then.
+  /// Returns whether the live domain `info` is the known domain with that domid. Records a changed
+  /// handle if it is, and logs the reason if it is not.
+  [[nodiscard]] bool confirm_identity(const DomainInfo& info);
+  /// The decision of confirm_identity(), without its effects.
+  enum class Identity : std::uint8_t { kSame, kOtherUniqueId, kOtherRing, kOtherHandle };
+  [[nodiscard]] Identity identify(const Domain& domain, const DomainInfo& info);
+  void record_handle(const Domain& domain, const DomainInfo& info);
+  /// Whether identify() uses Xen's unique id. A missing port proves nothing in that case.
   [[nodiscard]] bool told_by_number(DomId domid, const Domain& domain) const;
 
   /// The connection of a domain's ring; nullptr: it is not introduced, or its ring is not attached.
@@ -138,8 +150,11 @@ class Lifecycle {
   [[nodiscard]] Result<void> introduce_waiting(DomId domid, std::uint64_t gfn, Port remote_port);
   /// Gives an introduced domain its connection, with the watches it has, and has the ring served.
   void connect(DomId domid, Rings::Begin begin);
-  /// Serves the ring of an introduced domain again, now or as soon as it can be attached. False:
-  /// its port proves that another life has the domid.
+  enum class Reattached : std::uint8_t { kYes, kNotYet, kDomainGone };
+  /// Checks the identity of an introduced domain, and resumes its ring.
+  [[nodiscard]] Reattached reattach(DomId domid);
+  /// Serves the ring of an introduced domain again, now or as soon as it can be attached. Returns
+  /// false if the domain is gone.
   [[nodiscard]] bool serve_again(DomId domid);
   /// Attaches what could not be attached before.
   void attach_waiting();
@@ -190,6 +205,9 @@ class Lifecycle {
   std::int64_t attach_due_us_ = 0;
   logging::RateLimiter limiter_;  ///< of warn()
   bool scan_due_ = false;         ///< what Xen said last was not all carried out
+  /// Every VIRQ_DOM_EXC that was handled so far has been followed by a complete scan().
+  bool scanned_ = false;
+  std::int64_t handles_due_us_ = 0;
   bool unknown_domains_due_ =
       false;  ///< the journal did not take all of clean_up_unknown_domains()
 };

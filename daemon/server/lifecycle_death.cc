@@ -138,7 +138,7 @@ Lifecycle::Result<void> Lifecycle::destroy(DomId domid, std::string_view how,
   }
   rings_.detach(domid);
   if (connection != nullptr) server_.remove_connection(*connection);
-  unattached_.erase(domid);
+  if (unattached_.erase(domid) != 0) drop_unclaimed_channels();
   dead_.erase(domid);
   if (told) {
     fire("@releaseDomain");
@@ -219,6 +219,7 @@ void Lifecycle::fire(std::string_view name, std::optional<DomId> domid) {
 
 void Lifecycle::scan(std::span<const DomainInfo> now) {
   scan_due_ = false;
+  scanned_ = false;
   // Both are in the order of domids. Of most there is nothing new.
   std::vector<DomId> dead;
   std::vector<store::DomainShutdown> shut_down;
@@ -226,13 +227,15 @@ void Lifecycle::scan(std::span<const DomainInfo> now) {
   for (const auto& [domid, domain] : domains_.state().domains) {
     if (domains_.permanent(domid)) continue;
     while (info != now.end() && info->domid < domid) ++info;
-    if (info == now.end() || info->domid != domid || info->dying || !same_life(domain, *info)) {
+    if (info == now.end() || info->domid != domid || info->dying || dead_.contains(domid) ||
+        !confirm_identity(*info)) {
       dead.push_back(domid);
     } else if (info->shutdown && !domain.shutdown_seen && domain.introduced) {
       shut_down.push_back({.domid = domid, .seen = true, .reason = info->shutdown_reason});
     }
   }
   for (const DomId domid : dead) die(domid);
+  scanned_ = true;
   if (!dead.empty()) clean_up_some();
   bool told = false;
   for (const store::DomainShutdown& change : shut_down) {
@@ -249,6 +252,7 @@ void Lifecycle::scan(std::span<const DomainInfo> now) {
 void Lifecycle::scan_now() {
   scan_due_ = with_xen();
   if (!scan_due_) return;
+  scanned_ = false;
   const auto now = hypervisor_->domains();
   if (now) {
     scan(*now);

@@ -51,8 +51,8 @@ void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach
         std::lower_bound(now.begin(), now.end(), domid,
                          [](const DomainInfo& one, DomId id) { return one.domid < id; });
     bool lives = info != now.end() && info->domid == domid && !info->dying &&
-                 same_life(domain, *info) && (domain.incarnation != 0 || domains_.permanent(domid));
-    if (lives && domain.introduced) lives = serve_again(domid);
+                 (domain.incarnation != 0 || domains_.permanent(domid));
+    if (lives) lives = domain.introduced ? serve_again(domid) : confirm_identity(*info);
     if (!lives) {
       server_.observer().info(
           fmt::format("domain {} is not what it was before the restart: cleaning up", domid));
@@ -78,7 +78,8 @@ void Lifecycle::know_again(std::span<const DomainInfo> now) {
     }
     const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
     const Incarnation life = life_in_home(tree, info.domid);
-    if (nodes.handle != info.handle || life == 0) continue;
+    // An inherited channel is no proof here: the tree may be older than the domain.
+    if (nodes.handle != info.handle || life == 0 || rings_.was_replaced(info.domid, 0)) continue;
     ++count;
     server_.record_fact(store::DomainKnown{.domid = info.domid,
                                            .incarnation = life,
@@ -121,25 +122,38 @@ bool Lifecycle::build_index() {
   return nodes_.complete() || nodes_.build(head, std::max(kNodes, head.node_count() / kTurns));
 }
 
-// Where Xen does not number lives, a domain is the same one if its handle is, and its event channel
-// can be bound again. Only an answer of Xen that there is no such port proves a death; a lack of
-// memory or descriptors does not.
-bool Lifecycle::serve_again(DomId domid) {
+Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
+  if (dead_.contains(domid)) return Reattached::kDomainGone;
+  // Check immediately before attaching: from then on the mapping counts as proof of identity.
+  const auto info = hypervisor_->domain(domid);
+  if (!info) return Reattached::kNotYet;
+  if (!*info || (*info)->dying || !confirm_identity(**info)) return Reattached::kDomainGone;
   const Domain& domain = *domains_.find(domid);
-  if (domain.remote_port != 0) {
-    const auto bound = rings_.attach(domid, domain.remote_port, false);
-    if (bound) {
-      connect(domid, Rings::Begin::kResumed);
-      return true;
-    }
-    if (bound.error().no_such_port && !told_by_number(domid, domain)) return false;
+  if (domain.remote_port == 0) return Reattached::kNotYet;
+  auto bound = rings_.attach(domid, domain.remote_port, false);
+  if (!bound && bound.error().no_such_port) {
+    // A guest that resets its event channels may reconnect to our end from another port.
+    const Port connected = hypervisor_->inherited_channel(domid).remote;
+    if (connected != 0) bound = rings_.attach(domid, connected, false);
   }
+  if (!bound) {
+    // A missing port shows that the domain is gone. A lack of memory or slots does not.
+    const bool gone = bound.error().no_such_port && !told_by_number(domid, domain);
+    return gone ? Reattached::kDomainGone : Reattached::kNotYet;
+  }
+  connect(domid, Rings::Begin::kResumed);
+  return Reattached::kYes;
+}
+
+bool Lifecycle::serve_again(DomId domid) {
+  const Reattached result = reattach(domid);
+  if (result != Reattached::kNotYet) return result == Reattached::kYes;
   server_.observer().error(
       fmt::format("domain {} cannot use the store: its ring could not be attached again; this is "
                   "tried again every second, and `xl` may introduce it anew",
                   domid));
   unattached_.insert(domid);
-  server_.note_connection_id(domain.connection);
+  server_.note_connection_id(domains_.find(domid)->connection);
   return true;
 }
 
@@ -151,15 +165,10 @@ bool Lifecycle::attach_again(DomId domid) {
     connect_served(domid, *port);
     return true;
   }
-  const Domain& domain = *domains_.find(domid);
-  if (domain.remote_port == 0) return false;
-  const auto bound = rings_.attach(domid, domain.remote_port, false);
-  if (!bound) {
-    if (bound.error().no_such_port && !told_by_number(domid, domain)) die(domid);
-    return false;
-  }
+  const Reattached result = reattach(domid);
+  if (result == Reattached::kDomainGone) die(domid);
+  if (result != Reattached::kYes) return false;
   unattached_.erase(domid);
-  connect(domid, Rings::Begin::kResumed);
   return true;
 }
 
@@ -178,6 +187,7 @@ void Lifecycle::attach_waiting() {
                                     server_.journal().last_seq());
     }
   }
+  drop_unclaimed_channels();
 }
 
 /// What it was bound to last, else what INTRODUCE would bind.

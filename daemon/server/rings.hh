@@ -21,7 +21,7 @@ enum class RingError : std::uint32_t { kNone = 0, kCommunication = 1, kIndex = 2
 
 /// Why a ring could not be attached.
 struct AttachError {
-  int code = 0;  ///< errno
+  int code = 0;  ///< errno; ENOSPC: no connection slot or event channel is free
   /// Xen says that no port of the domain waits for us there: who had it may be another life. All
   /// else (no memory, no descriptor, a page that cannot be mapped) says nothing of who it is.
   bool no_such_port = false;
@@ -36,6 +36,12 @@ class Rings {
   /// the remote port bound. If the page cannot be mapped or the port not bound nothing is kept.
   [[nodiscard]] virtual tl::expected<Port, AttachError> attach(DomId domid, Port remote_port,
                                                                bool honour_page_port) = 0;
+
+  /// For an introduced domain whose ring is not attached: returns true if the page and port show
+  /// that this is not the ring that the previous daemon served. False means "no evidence".
+  [[nodiscard]] virtual bool was_replaced(DomId, Port /*remote_port*/) { return false; }
+  /// Returns false only if it is certain that no VIRQ_DOM_EXC is waiting to be handled.
+  [[nodiscard]] virtual bool domain_exception_pending() { return true; }
 
   enum class Begin : std::uint8_t {
     kFresh,    ///< first INTRODUCE: zero the indices, publish features, answer connection==1 (F2)

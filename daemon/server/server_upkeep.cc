@@ -34,6 +34,7 @@ bool Server::tick() {
     (void)write_owed_records();
   }
   lifecycle_.retry();
+  lifecycle_.refresh_handles_if_due();
   (void)lifecycle_.build_index();
   delivery_.backpressure().tick();
   wake();

@@ -110,6 +110,7 @@ void SessionArea::adopt_slots() {
     if (sane) {
       slot(index).take_up();
       ++open_;
+      if (slot(index).kind() == SessionKind::kRing) ++rings_;
     } else {
       damage_.push_back(fmt::format("slot {} (connection {}, descriptor client-{}): {} is damaged",
                                     index, control.connection, control.descriptor, sane.error()));

@@ -99,8 +99,10 @@ SessionSlot& SessionArea::slot(std::uint32_t index) {
 }
 
 tl::expected<SessionSlot*, int> SessionArea::open_slot(const NewSlot& wanted) {
+  const bool is_ring = wanted.kind == SessionKind::kRing;
+  const bool is_guest = is_ring && !wanted.host_ring && wanted.peer.domid != 0;
   auto& from = warm_.empty() ? free_ : warm_;
-  if (from.empty()) return tl::make_unexpected(ENOSPC);
+  if (from.empty() || !has_room(is_guest)) return tl::make_unexpected(ENOSPC);
   const std::uint32_t index = from.back();
   if (warm_.empty() && !file_.reserve(geometry().block(index), kPage)) {
     return tl::make_unexpected(ENOMEM);
@@ -122,11 +124,13 @@ tl::expected<SessionSlot*, int> SessionArea::open_slot(const NewSlot& wanted) {
   VXS_CRASH_POINT("slot-filled");
   store_word(states()[index], control.kind);
   ++open_;
+  if (is_ring) ++rings_;
   return &opened;
 }
 
 void SessionArea::close_slot(SessionSlot& slot) noexcept {
   const std::uint32_t index = slot.index();
+  if (slot.kind() == SessionKind::kRing) --rings_;
   store_word(states()[index], session_layout::kFree);
   VXS_CRASH_POINT("slot-freed");
   --open_;

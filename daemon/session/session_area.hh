@@ -4,6 +4,7 @@
 // Only the next process on the same machine reads it, so it is never synced to a disk.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -59,10 +60,11 @@ class SessionArea {
     SessionKind kind = SessionKind::kSocket;
     std::uint64_t descriptor = 0;
     SessionPeer peer;
-    Seq ring_begun = 0;  ///< SessionSlot::ring_begun()
+    Seq ring_begun = 0;      ///< SessionSlot::ring_begun()
+    bool host_ring = false;  ///< the ring of the store domain or the control domain
   };
   /// A slot for a new connection, valid until close_slot(). Its streams are empty and begin at
-  /// position 0. Errors: ENOSPC: all slots are in use; ENOMEM.
+  /// position 0. Errors: ENOSPC: has_room() is false; ENOMEM.
   [[nodiscard]] tl::expected<SessionSlot*, int> open_slot(const NewSlot& slot);
   /// Frees the slot, by one store. `slot` is destroyed.
   void close_slot(SessionSlot& slot) noexcept;
@@ -70,6 +72,17 @@ class SessionArea {
   [[nodiscard]] std::vector<SessionSlot*> open_slots() const;
   [[nodiscard]] std::uint32_t open_count() const noexcept { return open_; }
   [[nodiscard]] std::uint32_t slot_count() const noexcept { return header().slots; }
+  /// Open slots that belong to rings.
+  [[nodiscard]] std::uint32_t ring_count() const noexcept { return rings_; }
+  /// A guest gets no slot once this many rings have one. The other slots, an eighth of all but more
+  /// in a very small area, are reserved for socket clients and host rings.
+  [[nodiscard]] std::uint32_t ring_limit() const noexcept {
+    return slot_count() - std::clamp<std::uint32_t>(8, slot_count() / 8, slot_count() / 4);
+  }
+  /// Whether open_slot() has a slot for a guest's ring, or else for a client or host ring.
+  [[nodiscard]] bool has_room(bool for_guest) const noexcept {
+    return open_ < slot_count() && (!for_guest || rings_ < ring_limit());
+  }
 
   // --- for the whole daemon --------------------------------------------------
   /// All watch events of the records up to this one are in the outputs of their connections.
@@ -124,6 +137,7 @@ class SessionArea {
   std::vector<std::uint32_t> free_;                  ///< free slots without memory
   std::vector<std::uint32_t> warm_;                  ///< free slots that kept some pages
   std::uint32_t open_ = 0;
+  std::uint32_t rings_ = 0;
   std::vector<std::string> damage_;
   std::optional<Crash> crash_;
 };

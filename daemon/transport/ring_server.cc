@@ -29,6 +29,9 @@ constexpr std::size_t kScanTicks = 20;
 constexpr std::int64_t kFirstLookUs = 250;
 constexpr unsigned kMaxDoublings = 12;
 
+/// Whether an error of bind_interdomain() means that the domain has no such unbound port.
+bool is_missing_port(int code) { return code == EINVAL || code == ESRCH || code == ENOENT; }
+
 }  // namespace
 
 RingServer::RingServer(EventLoop& loop, Hypervisor& hypervisor)
@@ -50,6 +53,7 @@ void RingServer::start(Server& server, const Recovered& recovered) {
   });
   scan_.enable_after(kScanTickUs);
   hurry_ = loop_.timer([this] { look_at_expected(); });
+  virq_due_ = loop_.timer([this] { on_events(); });
 }
 
 HypervisorResult<void> RingServer::watch_domains(std::function<void()> changed) {
@@ -82,9 +86,15 @@ HypervisorResult<Port> RingServer::add(DomId domid, std::unique_ptr<RingPage> pa
 tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port,
                                                    bool honour_page_port) {
   if (find(domid) != nullptr) return tl::unexpected(AttachError{.code = EBUSY});
-  if (!recovered_->sessions.has_room_for(domid)) {
-    warn(domid, fmt::format("there is no room for its session beside {} others",
-                            recovered_->sessions.open_count()));
+  Sessions& sessions = recovered_->sessions;
+  if (!sessions.has_room_for(domid, server_->domains().served_always(domid))) {
+    const SessionArea& area = sessions.area();
+    warn(domid, fmt::format("cannot attach its ring: no free connection slot ({} rings of at most "
+                            "{}, {} socket clients, {} slots in total). hint: shut down or migrate "
+                            "a domain{}, then start this domain again",
+                            area.ring_count(), area.ring_limit(),
+                            area.open_count() - area.ring_count(), area.slot_count(),
+                            area.ring_count() < area.ring_limit() ? " or close clients" : ""));
     return tl::unexpected(AttachError{.code = ENOSPC});
   }
   auto page = hypervisor_.map_ring(domid);
@@ -101,11 +111,30 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
   if (!bound) {
     warn(domid, fmt::format("event channel {} cannot be bound: {}", remote_port,
                             std::strerror(bound.error())));
-    const int code = bound.error();
-    const bool says_no = code == EINVAL || code == ESRCH || code == ENOENT;
-    return tl::unexpected(AttachError{.code = code, .no_such_port = says_no});
+    return tl::unexpected(
+        AttachError{.code = bound.error(), .no_such_port = is_missing_port(bound.error())});
   }
   return *bound;
+}
+
+// A new domain's page is zeroed. A page that was served has the daemon's features in it, which a
+// soft reset preserves.
+bool RingServer::was_replaced(DomId domid, Port remote_port) {
+  using State = InheritedChannel::State;
+  const State channel = hypervisor_.inherited_channel(domid).state;
+  if (channel == State::kConnected) return false;
+  if (const auto page = hypervisor_.map_ring(domid)) {
+    if (protocol::RingPageView((*page)->bytes()).features() != 0) return false;
+    // A page may also be blank because a C xenstored served it, or because hvmloader cleared it,
+    // which it does unless reconnection is offered.
+    return channel == State::kClosed || recovered_->sessions.saved_with(domid, kFeatureReconnect);
+  }
+  if (channel == State::kClosed) return true;
+  if (remote_port == 0) return false;
+  // A domain that has been created but not built has neither page nor port.
+  const auto port = hypervisor_.bind_interdomain(domid, remote_port);
+  if (port) hypervisor_.unbind(*port);
+  return !port && is_missing_port(port.error());
 }
 
 HypervisorResult<Port> RingServer::attach_own(DomId domid) {
@@ -221,24 +250,37 @@ void RingServer::pause(DomId domid, bool paused) {
 
 // --- events ------------------------------------------------------------------
 
-void RingServer::on_events() {
-  bool domains_changed = false;
-  for (int i = 0; i < kEventsPerPass; ++i) {
-    const auto port = hypervisor_.next_pending();
-    if (!port) break;
-    if (port == virq_) {
-      VXS_CRASH_POINT("domain-event-pending");
-      hypervisor_.unmask(*port);
-      domains_changed = true;
-      continue;
-    }
-    const auto found = by_port_.find(*port);
-    if (found == by_port_.end()) continue;  // unbound since
-    VXS_CRASH_POINT("event-pending");
-    found->second->masked = true;
-    queue(*found->second);
+bool RingServer::take_event() {
+  const auto port = hypervisor_.next_pending();
+  if (!port) return false;
+  if (port == virq_) {
+    VXS_CRASH_POINT("domain-event-pending");
+    hypervisor_.unmask(*port);
+    virq_taken_ = true;
+    return true;
   }
-  if (domains_changed && domains_changed_) domains_changed_();
+  const auto found = by_port_.find(*port);
+  if (found == by_port_.end()) return true;  // unbound since, or not attached yet
+  VXS_CRASH_POINT("event-pending");
+  found->second->masked = true;
+  queue(*found->second);
+  return true;
+}
+
+void RingServer::on_events() {
+  for (int i = 0; i < kEventsPerPass; ++i) {
+    if (!take_event()) break;
+  }
+  if (std::exchange(virq_taken_, false) && domains_changed_) domains_changed_();
+}
+
+bool RingServer::domain_exception_pending() {
+  if (!virq_) return true;
+  // This terminates, because a ring's port stays masked once it has been read.
+  while (!virq_taken_ && take_event()) {
+  }
+  if (virq_taken_) virq_due_.enable_after(0);
+  return virq_taken_;
 }
 
 void RingServer::scan(std::size_t count) {

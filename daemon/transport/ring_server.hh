@@ -65,6 +65,8 @@ class RingServer final : public Rings {
   // --- Rings -------------------------------------------------------------------
   [[nodiscard]] tl::expected<Port, AttachError> attach(DomId domid, Port remote_port,
                                                        bool honour_page_port) override;
+  [[nodiscard]] bool was_replaced(DomId domid, Port remote_port) override;
+  [[nodiscard]] bool domain_exception_pending() override;
   void serve(DomId domid, Connection& connection, Begin begin) override;
   bool reintroduce(DomId domid, Port remote_port) override;
   void detach(DomId domid) override;
@@ -90,7 +92,8 @@ class RingServer final : public Rings {
   void flush();
 
   /// Call it before Sessions::save(): copies the indices of each ring's page into its slot, because
-  /// a guest that resets its ring may have changed them.
+  /// a guest that resets its ring may have changed them. Also publishes the features again, which
+  /// was_replaced() relies on.
   void note_indices();
 
   /// Prepares the rings for another program, to which the event channels pass: unmasks them,
@@ -127,6 +130,8 @@ class RingServer final : public Rings {
   [[nodiscard]] Ring* find(DomId domid) const;
   [[nodiscard]] HypervisorResult<Port> add(DomId domid, std::unique_ptr<RingPage> page,
                                            Port remote_port);
+  /// Reads one pending port, and queues its ring or notes VIRQ_DOM_EXC. False: none was pending.
+  bool take_event();
   void on_events();
   /// Puts a ring into backlog_.
   void queue(Ring& ring);
@@ -163,6 +168,8 @@ class RingServer final : public Rings {
   Interest scan_;
   std::function<void()> domains_changed_;
   std::optional<Port> virq_;
+  bool virq_taken_ = false;  ///< VIRQ_DOM_EXC was read, and domains_changed_ is still to be called
+  Interest virq_due_;        ///< calls on_events() when the VIRQ was read elsewhere
   std::map<DomId, std::unique_ptr<Ring>> rings_;
   std::unordered_map<Port, Ring*> by_port_;
   std::unordered_map<const Connection*, Ring*> by_connection_;

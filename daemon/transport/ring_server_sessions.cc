@@ -35,7 +35,8 @@ std::optional<bool> RingServer::open_session(Ring& ring, Begin begin) {
     ring.taken_up = !anew;
   } else {
     anew = anew || begun != 0;
-    slot = sessions.add_ring(connection.peer(), anew ? Seq{0} : server_->log().released());
+    slot = sessions.add_ring(connection.peer(), anew ? Seq{0} : server_->log().released(),
+                             server_->domains().served_always(ring.domid()));
     if (slot == nullptr) return std::nullopt;
     slot->set_ring_indices(req_cons, rsp_prod);
     slot->set_next_tx(connection.next_tx);
@@ -117,6 +118,7 @@ void RingServer::note_indices() {
   for (const auto& [domid, ring] : rings_) {
     if (!ring->session) continue;
     const auto page = ring->page();
+    page.set_features(page.features() | ring->session->slot().peer().features);
     ring->session->slot().set_ring_indices(page.load(protocol::kRingReqCons),
                                            page.load(protocol::kRingRspProd));
   }

@@ -189,6 +189,7 @@ std::map<std::uint64_t, process::Descriptor> Sessions::take_newcomers() {
 }
 
 SessionSlot* Sessions::add(const Connection::Peer& peer, std::uint64_t number) {
+  if (!has_room()) return nullptr;
   auto slot = area_->open_slot({.connection = peer.id,
                                 .kind = SessionKind::kSocket,
                                 .descriptor = number,
@@ -227,7 +228,7 @@ SessionSlot* Sessions::take_ring(ConnectionId connection, DomId domid) {
   return nullptr;
 }
 
-SessionSlot* Sessions::add_ring(const Connection::Peer& peer, Seq begun) {
+SessionSlot* Sessions::add_ring(const Connection::Peer& peer, Seq begun, bool host_ring) {
   auto slot = area_->open_slot({.connection = peer.id,
                                 .kind = SessionKind::kRing,
                                 .descriptor = 0,
@@ -236,7 +237,8 @@ SessionSlot* Sessions::add_ring(const Connection::Peer& peer, Seq begun) {
                                          .uid = 0,
                                          .features = peer.features,
                                          .command = {}},
-                                .ring_begun = begun});
+                                .ring_begun = begun,
+                                .host_ring = host_ring});
   return slot ? *slot : nullptr;
 }
 

@@ -85,8 +85,11 @@ class Sessions {
 
   /// How many clients there can be. Some slots are left for guests.
   [[nodiscard]] std::uint32_t room() const noexcept { return area_->slot_count() / 4 * 3; }
-  /// For one more, client or ring.
-  [[nodiscard]] bool has_room() const noexcept { return area_->open_count() < area_->slot_count(); }
+  /// Whether there is a slot for one more client. The last two are left for the rings of the store
+  /// domain and the control domain, which may be attached late.
+  [[nodiscard]] bool has_room() const noexcept {
+    return area_->open_count() + 2 < area_->slot_count();
+  }
   /// A slot for a new client, whose descriptor's name is client-<number>. nullptr if there is none.
   [[nodiscard]] SessionSlot* add(const Connection::Peer& peer, std::uint64_t number);
   /// The end of a client: forgets slot and kept descriptor, and closes.
@@ -98,14 +101,22 @@ class Sessions {
   // A ring has no descriptor: its slot is matched by the number of its connection, which its
   // domain's record has. Those of the last process wait here until they are taken or forgotten.
 
-  /// For the ring of `domid`, which may have one that waits.
-  [[nodiscard]] bool has_room_for(DomId domid) const {
-    return has_room() || rings_.contains(domid);
+  /// Whether the ring of `domid` has a waiting slot or can get a new one. `host_ring`: see
+  /// SessionArea::NewSlot.
+  [[nodiscard]] bool has_room_for(DomId domid, bool host_ring) const {
+    return area_->has_room(!host_ring) || rings_.contains(domid);
+  }
+  /// Whether the previous daemon saved the ring of `domid` at a graceful stop, and offered it
+  /// `feature`.
+  [[nodiscard]] bool saved_with(DomId domid, std::uint32_t feature) const {
+    const auto found = rings_.find(domid);
+    return were_saved_ && found != rings_.end() && (found->second->peer().features & feature) != 0;
   }
   /// The slot that waits for this connection of `domid`, once. nullptr: none.
   [[nodiscard]] SessionSlot* take_ring(ConnectionId connection, DomId domid);
   /// One for a ring that has none. nullptr: there is no room.
-  [[nodiscard]] SessionSlot* add_ring(const Connection::Peer& peer, Seq begun);
+  [[nodiscard]] SessionSlot* add_ring(const Connection::Peer& peer, Seq begun,
+                                      bool host_ring = false);
   void end_ring(SessionSlot& slot) { area_->close_slot(slot); }
   /// Forgets those that wait, but for those that `stays` says.
   void forget_rings(const std::function<bool(const SessionSlot&)>& stays = {});

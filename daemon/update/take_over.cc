@@ -240,16 +240,17 @@ class TakeOver {
   bool add_ring(const LiveConnection& ring) {
     if (!beginning_.xen) return false;
     const auto& domain = imported_.system.domains[*ring.ring];
-    const auto slot =
-        area_->open_slot({.connection = ring.id,
-                          .kind = daemon::SessionKind::kRing,
-                          .descriptor = 0,
-                          .peer = {.domid = *ring.ring,
-                                   .pid = 0,
-                                   .uid = 0,
-                                   .features = domain.features.value_or(daemon::kOfferedFeatures),
-                                   .command = {}},
-                          .ring_begun = meta_.seq});
+    const auto slot = area_->open_slot(
+        {.connection = ring.id,
+         .kind = daemon::SessionKind::kRing,
+         .descriptor = 0,
+         .peer = {.domid = *ring.ring,
+                  .pid = 0,
+                  .uid = 0,
+                  .features = domain.features.value_or(daemon::kOfferedFeatures),
+                  .command = {}},
+         .ring_begun = meta_.seq,
+         .host_ring = *ring.ring == config_.store_domid || *ring.ring == config_.control_domid});
     if (!slot) return false;
     if (fill_slot(ring, next_tx(), **slot)) return true;
     area_->close_slot(**slot);

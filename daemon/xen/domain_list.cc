@@ -177,32 +177,37 @@ HypervisorResult<std::vector<DomainInfo>> DomainList::all() const {
   return domains;
 }
 
+HypervisorResult<std::optional<EventChannel>> DomainList::event_channel(Port local) const {
+  const auto status = calls_->status(local);
+  if (!status) return tl::unexpected(status.error());
+  EventChannel channel{.local = local};
+  switch (status->status) {
+    case EVTCHNSTAT_unbound:
+      channel.domid = status->u.unbound.dom;
+      return channel;
+    case EVTCHNSTAT_interdomain:
+      channel.kind = EventChannel::Kind::kInterdomain;
+      channel.domid = status->u.interdomain.dom;
+      channel.remote = status->u.interdomain.port;
+      return channel;
+    case EVTCHNSTAT_virq:
+      channel.kind = EventChannel::Kind::kVirq;
+      channel.virq = status->u.virq;
+      return channel;
+    default:
+      return std::nullopt;
+  }
+}
+
 HypervisorResult<std::vector<EventChannel>> DomainList::event_channels() const {
   std::vector<EventChannel> channels;
   for (Port port = 1; port < kMaxPorts; ++port) {
-    const auto status = calls_->status(port);
-    if (!status) {
-      if (status.error() == EINVAL) break;  // there are no more
-      return tl::unexpected(status.error());
+    const auto channel = event_channel(port);
+    if (!channel) {
+      if (channel.error() == EINVAL) break;  // there are no more
+      return tl::unexpected(channel.error());
     }
-    EventChannel channel{.local = port};
-    switch (status->status) {
-      case EVTCHNSTAT_unbound:
-        channel.domid = status->u.unbound.dom;
-        break;
-      case EVTCHNSTAT_interdomain:
-        channel.kind = EventChannel::Kind::kInterdomain;
-        channel.domid = status->u.interdomain.dom;
-        channel.remote = status->u.interdomain.port;
-        break;
-      case EVTCHNSTAT_virq:
-        channel.kind = EventChannel::Kind::kVirq;
-        channel.virq = status->u.virq;
-        break;
-      default:
-        continue;
-    }
-    channels.push_back(channel);
+    if (*channel) channels.push_back(**channel);
   }
   return channels;
 }

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "protocol/ids.hh"
@@ -24,7 +25,7 @@ using Port = std::uint32_t;
 /// A domain as Xen knows it now.
 struct DomainInfo {
   DomId domid = 0;
-  std::array<std::uint8_t, 16> handle{};  ///< the UUID the toolstack gave it; all zero for dom0
+  std::array<std::uint8_t, 16> handle{};  ///< its UUID; the toolstack may change it at any time
   std::uint64_t unique_id = 0;            ///< of this life; 0: Xen has none (before 4.21)
   bool shutdown = false;                  ///< shut down or crashed, not yet destroyed
   std::uint8_t shutdown_reason = 0;       ///< Xen's SHUTDOWN_*, if it is
@@ -49,6 +50,17 @@ struct OwnRing {
   Port remote_port = 0;
 };
 
+/// The current state of the event channel that the previous daemon had bound to a domain.
+struct InheritedChannel {
+  enum class State : std::uint8_t {
+    kNone,       ///< no such channel was inherited, or it has been claimed or dropped
+    kConnected,  ///< still bound, so the domain has not been destroyed
+    kClosed,     ///< the other end was closed, by the domain's destruction or by a reset
+  };
+  State state = State::kNone;
+  Port remote = 0;  ///< the domain's port, if kConnected
+};
+
 template <class T>
 using HypervisorResult = tl::expected<T, int>;
 
@@ -70,9 +82,11 @@ class Hypervisor {
   [[nodiscard]] virtual HypervisorResult<Port> bind_domain_exception() = 0;
   virtual void unbind(Port local) = 0;
 
-  /// Unbinds what the last daemon had bound, on a descriptor that outlived it, and this one did not
-  /// bind again.
-  virtual void drop_unclaimed() {}
+  /// Queries Xen. Call it before bind_interdomain(), which claims the channel.
+  [[nodiscard]] virtual InheritedChannel inherited_channel(DomId) { return {}; }
+  /// Unbinds the inherited channels that have not been claimed, except those to the domains in
+  /// `keep`.
+  virtual void drop_unclaimed(const std::set<DomId>& /*keep*/ = {}) {}
 
   // --- pages -------------------------------------------------------------------
   /// Grant reference 1 of the domain (A22).
@@ -83,7 +97,7 @@ class Hypervisor {
   // --- domains -----------------------------------------------------------------
   /// Nothing if Xen does not know the domid.
   [[nodiscard]] virtual HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) = 0;
-  /// All of them, by ascending domid. For a VIRQ and for the start, never per request.
+  /// All of them, by ascending domid. Too expensive to call per request.
   [[nodiscard]] virtual HypervisorResult<std::vector<DomainInfo>> domains() = 0;
 };
 

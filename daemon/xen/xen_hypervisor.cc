@@ -187,9 +187,29 @@ std::optional<Port> XenHypervisor::claim(DomId domid, const Match& match) {
   return std::nullopt;
 }
 
-// Where Xen gives no answer now, what nobody took up stays bound until the next start finds it.
-void XenHypervisor::drop_unclaimed() {
-  for (const auto& [domid, one] : std::exchange(unclaimed_, {})) unbind(one.local);
+InheritedChannel XenHypervisor::inherited_channel(DomId domid) {
+  InheritedChannel found;
+  const auto [begin, end] = unclaimed_.equal_range(domid);
+  for (auto one = begin; one != end; ++one) {
+    // The list dates from open(). The domain may have been destroyed since.
+    const auto now = list_.event_channel(one->second.local);
+    if (!now || !*now || (*now)->domid != domid || !is_ours((*now)->local)) continue;
+    one->second = **now;
+    if (one->second.kind == EventChannel::Kind::kInterdomain) {
+      return {.state = InheritedChannel::State::kConnected, .remote = one->second.remote};
+    }
+    found.state = InheritedChannel::State::kClosed;
+  }
+  return found;
+}
+
+void XenHypervisor::drop_unclaimed(const std::set<DomId>& keep) {
+  std::erase_if(unclaimed_, [&](const auto& one) {
+    // Another program's port must not stay listed: its number may be reused for one of ours.
+    if (keep.contains(one.first)) return !is_ours(one.second.local);
+    unbind(one.second.local);
+    return true;
+  });
 }
 
 // --- pages -------------------------------------------------------------------

@@ -46,7 +46,8 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] HypervisorResult<Port> bind_interdomain(DomId domid, Port remote) override;
   [[nodiscard]] HypervisorResult<Port> bind_domain_exception() override;
   void unbind(Port local) override;
-  void drop_unclaimed() override;
+  [[nodiscard]] InheritedChannel inherited_channel(DomId domid) override;
+  void drop_unclaimed(const std::set<DomId>& keep = {}) override;
 
   /// The page keeps what it needs alive; it may outlive this object.
   [[nodiscard]] HypervisorResult<std::unique_ptr<RingPage>> map_ring(DomId domid) override;

@@ -315,5 +315,112 @@ TEST_F(WhileDown, A12_AClientThatComesAsksAndClosesIsServed) {
   EXPECT_TRUE(support::eventually([&] { return read(dom0_, "/shared/passing") == "written"; }));
 }
 
+// ----------------------------------------------------------------------------------- identity
+
+TEST_F(WhileDown, F8_ADomainWhoseHandleChangesKeepsEverything) {
+  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
+  ASSERT_EQ(watch(guest(), "/shared/watched", "kept"), "");
+  machine_.set_handle(kGuest, {0xa1});
+  ASSERT_EQ(set_perms("/shared", {"b0", "b5"}), "");
+  hold_down();
+  machine_.set_handle(kGuest, {0xa2});
+  go_on();
+  EXPECT_EQ(read(guest(), "/shared/of-5"), "v");
+  EXPECT_EQ(watch(guest(), "/shared/watched", "kept"), "EEXIST");
+  EXPECT_TRUE(dom0_.drain().empty()) << "no @releaseDomain";
+}
+
+TEST_F(WhileDown, F8_J7_ADomainThatReusesDomidAndHandleInheritsNothing) {
+  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
+  const fakexen::Uuid handle = machine_.machine().domain(kGuest)->handle;
+  hold_down();
+  destroy(kGuest);
+  machine_.create_domain(kGuest, handle);
+  go_on();
+  EXPECT_TRUE(hears(dom0_, {"@releaseDomain/5", "gone"}));
+  EXPECT_FALSE(is_introduced(kGuest));
+  EXPECT_EQ(read(dom0_, "/shared/of-5"), "ENOENT");
+}
+
+// Without a supervisor nothing keeps the event channels bound.
+class FullRestart : public testing::Test {
+ protected:
+  FullRestart() {
+    WireClient dom0(daemon_.socket_path());
+    EXPECT_EQ(support::make_home(dom0, 5), "");
+    EXPECT_EQ(dom0.call(support::kIntroduce, guest_.introduction()).error(), "");
+    EXPECT_EQ(write(guest_, "mine", "v"), "");
+  }
+  bool logs(std::string_view text) {
+    return support::eventually([&] { return daemon_.output().find(text) != std::string::npos; });
+  }
+
+  support::FakeMachine machine_;
+  support::VxenstoredProcess daemon_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}};
+  FakeGuest guest_{machine_.machine(), machine_.create_domain(5).domid};
+};
+
+TEST_F(FullRestart, AGracefulStopRecordsANewHandle) {
+  machine_.set_handle(5, {0xa1});
+  ASSERT_TRUE(daemon_.terminate());
+  daemon_.restart();
+  EXPECT_EQ(read(guest_, "mine"), "v");
+}
+
+TEST_F(FullRestart, AnIdleDaemonRecordsANewHandle) {
+  machine_.set_handle(5, {0xa1});
+  ASSERT_TRUE(logs("domain 5 changed its handle"));
+  ASSERT_EQ(write(guest_, "mine", "w"), "");  // the record is in the journal by now
+  daemon_.restart();
+  EXPECT_EQ(read(guest_, "mine"), "w");
+}
+
+TEST_F(FullRestart, F8_AnUnprovenHandleChangeIsANewDomainAndIsLogged) {
+  ASSERT_TRUE(daemon_.terminate());
+  machine_.set_handle(5, {0xa1});
+  daemon_.restart();
+  WireClient dom0(daemon_.socket_path());
+  EXPECT_EQ(read(dom0, "/local/domain/5/mine"), "ENOENT");
+  EXPECT_TRUE(logs("domain 5 is treated as a new domain: its handle changed"));
+}
+
+// -------------------------------------------------------------------------------------- slots
+
+// The sanitizers need more address space than the limit allows.
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN)
+TEST(SlotLimit, Dom0IsServedWhenGuestsHaveAllTheirSlots) {
+  constexpr std::uint32_t kGuests = 223;  // 256 slots, less 32 reserved and dom0's ring
+  support::FakeMachine machine;
+  support::VxenstoredProcess daemon({.parent_dir = "/dev/shm",
+                                     .wrapper = {"/usr/bin/prlimit", "--as=48000000000"},
+                                     .machine = machine.dir()});
+  const auto introduce = [&](WireClient& dom0, std::uint32_t domid) {
+    const FakeGuest guest(machine.machine(), domid);
+    return dom0.call(support::kIntroduce, guest.introduction()).error();
+  };
+  for (std::uint32_t domid = 1; domid <= kGuests + 1; ++domid) machine.create_domain(domid);
+  {
+    WireClient dom0(daemon.socket_path());
+    for (std::uint32_t domid = 1; domid <= kGuests; ++domid) ASSERT_EQ(introduce(dom0, domid), "");
+  }
+  FakeGuest kernel(machine.machine(), 0);
+  for (const char* const round : {"first start", "after a restart"}) {
+    SCOPED_TRACE(round);
+    std::vector<std::unique_ptr<WireClient>> clients;
+    for (int i = 0; i < 25; ++i) {
+      clients.push_back(std::make_unique<WireClient>(daemon.socket_path()));
+      ASSERT_EQ(write(*clients.back(), "/a", round), "");
+    }
+    EXPECT_EQ(introduce(*clients.front(), kGuests + 1), "ENOSPC");
+    EXPECT_EQ(read(kernel, "/a"), round);
+    EXPECT_TRUE(support::eventually([&] {
+      return daemon.output().find("no free connection slot (224 rings of at most 224") !=
+             std::string::npos;
+    }));
+    daemon.restart();
+  }
+}
+#endif
+
 }  // namespace
 }  // namespace vxs::test

@@ -17,6 +17,7 @@
 #include <new>
 #include <optional>
 #include <set>
+#include <stdexcept>
 #include <utility>
 #include <vector>
 
@@ -36,6 +37,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     std::shared_ptr<Page> page;     // what grant 1 gives; none: mapping fails
     std::map<Port, Port> channels;  // the domain's ports -> ours, 0 while unbound
     std::uint64_t notified = 0;     // signals it got from us
+    std::shared_ptr<int> mappings = std::make_shared<int>(0);  // of its page, by a live daemon
   };
 
   MemoryHypervisor() : event_fd_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {}
@@ -44,14 +46,26 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   // --- the guests' side ------------------------------------------------------
   // A domain with a page of zeroes and one port waiting to be bound.
   Domain& add_domain(DomId domid, Port port) {
+    reap();
     Domain& domain = domains_[domid];
+    if (domain.info.dying) throw std::logic_error("the domid is in use: its page is still mapped");
     domain.info.domid = domid;
     domain.page = shared_page();
     domain.channels[port] = 0;
     return domain;
   }
   Domain& at(DomId domid) { return domains_.at(domid); }
-  void destroy_domain(DomId domid) { domains_.erase(domid); }
+  // Closes its ports and raises VIRQ_DOM_EXC. The domain stays listed as dying while its page is
+  // mapped.
+  void destroy_domain(DomId domid) {
+    close_channels_to(domid);
+    Domain& domain = domains_.at(domid);
+    domain.info.dying = true;
+    domain.channels.clear();
+    raise_domain_exception();
+  }
+  // XEN_DOMCTL_setdomainhandle: raises no VIRQ.
+  void set_handle(DomId domid, std::uint8_t first_byte) { at(domid).info.handle = {first_byte}; }
   // The guest signals on its port. Lost if nobody has bound it, as on Xen.
   void signal(DomId domid, Port port) {
     const Port local = domains_.at(domid).channels.at(port);
@@ -64,18 +78,28 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   // The daemon dies. Its event-channel descriptor was kept by somebody, or not.
   void daemon_died(bool descriptor_kept) {
     at_each_call = nullptr;
+    for (auto& [domid, domain] : domains_) domain.mappings = std::make_shared<int>(0);
     std::vector<Port> all;
     for (const auto& [port, channel] : ports_) all.push_back(port);
     if (descriptor_kept) {
       orphaned_ = {all.begin(), all.end()};
     } else {
       for (const Port port : all) unbind(port);
+      orphaned_.clear();
     }
   }
-  // The domain that had a channel of ours closed it, by dying.
+  // The domain closes its ends of our channels. Our ends stay allocated, and become unbound.
   void close_channels_to(DomId domid) {
-    std::erase_if(ports_, [domid](const auto& one) { return one.second.domid == domid; });
-    std::erase_if(orphaned_, [this](Port port) { return !ports_.contains(port); });
+    for (auto& [port, channel] : ports_) {
+      if (channel.domid == domid) channel.remote = 0;
+    }
+  }
+  // The domain closes port `from` and binds port `to` to our end of that channel.
+  void move_channel(DomId domid, Port from, Port to) {
+    auto& channels = at(domid).channels;
+    const Port local = channels[to] = channels.at(from);
+    channels.erase(from);
+    ports_.at(local).remote = to;
   }
   // Called first by bind, unbind, notify and unmask; what it throws ends the daemon.
   std::function<void()> at_each_call;
@@ -119,14 +143,14 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (found == ports_.end()) return;
     ++notifications;
     const auto domain = domains_.find(found->second.domid);
-    if (domain != domains_.end()) ++domain->second.notified;
+    if (domain != domains_.end() && found->second.remote != 0) ++domain->second.notified;
   }
   daemon::HypervisorResult<Port> bind_interdomain(DomId domid, Port remote) override {
     if (at_each_call) at_each_call();
     if (bind_errno != 0) return tl::unexpected(bind_errno);
     for (const Port kept : orphaned_) {
       const Channel& channel = ports_.at(kept);
-      if (channel.domid != domid || channel.remote != remote) continue;
+      if (channel.domid != domid || channel.remote != remote || remote == 0) continue;
       const Port local = kept;
       orphaned_.erase(kept);
       unmask(local);
@@ -150,8 +174,23 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     ports_[virq_] = {};
     return virq_;
   }
-  void drop_unclaimed() override {
-    for (const Port port : std::exchange(orphaned_, {})) unbind(port);
+  daemon::InheritedChannel inherited_channel(DomId domid) override {
+    using State = daemon::InheritedChannel::State;
+    daemon::InheritedChannel found;
+    for (const Port port : orphaned_) {
+      const Channel& channel = ports_.at(port);
+      if (channel.domid != domid) continue;
+      if (channel.remote != 0) return {.state = State::kConnected, .remote = channel.remote};
+      found.state = State::kClosed;
+    }
+    return found;
+  }
+  void drop_unclaimed(const std::set<DomId>& keep = {}) override {
+    for (const Port port : std::set<Port>(orphaned_)) {
+      if (keep.contains(ports_.at(port).domid)) continue;
+      orphaned_.erase(port);
+      unbind(port);
+    }
   }
   void unbind(Port local) override {
     if (at_each_call) at_each_call();
@@ -167,8 +206,10 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   daemon::HypervisorResult<std::unique_ptr<daemon::RingPage>> map_ring(DomId domid) override {
     if (map_errno != 0) return tl::unexpected(map_errno);
     const auto domain = domains_.find(domid);
-    if (domain == domains_.end() || !domain->second.page) return tl::unexpected(EINVAL);
-    return std::make_unique<Mapped>(domain->second.page, mapped);
+    if (domain == domains_.end() || !domain->second.page || domain->second.info.dying) {
+      return tl::unexpected(EINVAL);
+    }
+    return std::make_unique<Mapped>(domain->second, mapped);
   }
   daemon::HypervisorResult<daemon::OwnRing> map_own_ring() override {
     auto page = map_ring(0);
@@ -176,11 +217,13 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     return daemon::OwnRing{.page = std::move(*page), .remote_port = own_port};
   }
   daemon::HypervisorResult<std::optional<daemon::DomainInfo>> domain(DomId domid) override {
+    reap();
     const auto found = domains_.find(domid);
     if (found == domains_.end()) return std::nullopt;
     return found->second.info;
   }
   daemon::HypervisorResult<std::vector<daemon::DomainInfo>> domains() override {
+    reap();
     std::vector<daemon::DomainInfo> all;
     for (const auto& [domid, domain] : domains_) all.push_back(domain.info);
     return all;
@@ -190,14 +233,20 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   // The page stays after the guest is gone, as a granted page does, until it is unmapped.
   class Mapped final : public daemon::RingPage {
    public:
-    Mapped(std::shared_ptr<Page> page, int& count) : page_(std::move(page)), count_(count) {
+    Mapped(const Domain& domain, int& count)
+        : page_(domain.page), mappings_(domain.mappings), count_(count) {
+      ++*mappings_;
       ++count_;
     }
-    ~Mapped() override { --count_; }
+    ~Mapped() override {
+      --*mappings_;
+      --count_;
+    }
     std::byte* bytes() noexcept override { return page_->bytes.data(); }
 
    private:
     std::shared_ptr<Page> page_;
+    std::shared_ptr<int> mappings_;
     int& count_;
   };
   // Shared with processes that are forked: a guest's page outlives whoever maps it.
@@ -208,11 +257,16 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
   struct Channel {
     DomId domid = 0;
-    Port remote = 0;
+    Port remote = 0;  // 0: the other end was closed
     bool pending = false;
     bool masked = false;
   };
 
+  void reap() {
+    std::erase_if(domains_, [](const auto& one) {
+      return one.second.info.dying && *one.second.mappings == 0;
+    });
+  }
   void pend(Port local) {
     Channel& channel = ports_.at(local);
     if (channel.pending) return;

@@ -99,10 +99,10 @@ TEST_F(Death, F8_J7_AnotherHandleOrUniqueIdIsAnotherLife) {
   hypervisor.make(6, 1, 100);
   EXPECT_EQ(introduce(6), "OK");
   EXPECT_EQ(rings.rings.at(6).connection->caller().incarnation, 100U);
-  hypervisor.make(6, 2, 100);  // renamed; Xen says that it is the same
+  hypervisor.set_handle(6, 2);
   scan();
   EXPECT_EQ(is_introduced(6), "T");
-  hypervisor.make(6, 2, 101);
+  hypervisor.exist[6].unique_id = 101;
   scan();
   EXPECT_EQ(is_introduced(6), "F");
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cerrno>
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -21,15 +22,24 @@ class FakeHypervisor final : public daemon::Hypervisor {
   int fails = 0;  // errno of the questions about domains
   int questions = 0;
 
-  // A domain that runs; its handle begins with `life`.
+  std::function<bool(DomId)> is_mapped = [](DomId) { return false; };
+
+  // A new domain; its handle begins with `life`. As in Xen, a domid is not reused while the ring of
+  // the previous domain is mapped: that domain is listed as dying until then.
   void make(DomId domid, std::uint8_t life, std::uint64_t unique_id = 0) {
     daemon::DomainInfo info;
     info.domid = domid;
     info.handle[0] = life;
     info.unique_id = unique_id;
-    exist[domid] = info;
+    successors_[domid] = info;
+    exist[domid].domid = domid;
+    exist[domid].dying = true;
+    reuse_domids();
   }
-  std::vector<daemon::DomainInfo> list() const {
+  // XEN_DOMCTL_setdomainhandle.
+  void set_handle(DomId domid, std::uint8_t first_byte) { exist.at(domid).handle = {first_byte}; }
+  std::vector<daemon::DomainInfo> list() {
+    reuse_domids();
     std::vector<daemon::DomainInfo> all;
     for (const auto& [domid, info] : exist) all.push_back(info);
     return all;
@@ -53,6 +63,7 @@ class FakeHypervisor final : public daemon::Hypervisor {
   daemon::HypervisorResult<std::optional<daemon::DomainInfo>> domain(DomId domid) override {
     ++questions;
     if (fails != 0) return tl::unexpected(fails);
+    reuse_domids();
     const auto found = exist.find(domid);
     if (found == exist.end()) return std::nullopt;
     return found->second;
@@ -61,6 +72,17 @@ class FakeHypervisor final : public daemon::Hypervisor {
     if (fails != 0) return tl::unexpected(fails);
     return list();
   }
+
+ private:
+  void reuse_domids() {
+    std::erase_if(successors_, [this](const auto& one) {
+      if (is_mapped(one.first)) return false;
+      exist[one.first] = one.second;
+      return true;
+    });
+  }
+
+  std::map<DomId, daemon::DomainInfo> successors_;
 };
 
 class FakeRings final : public daemon::Rings {

@@ -226,7 +226,7 @@ TEST_F(Introduce, B8_4_J17_UnknownDomainsAreStaleForEver) {
 }
 
 TEST_F(Introduce, C13_PermissionsSetWhenADomidWasReusedUnnoticedAreTheNewLifes) {
-  (void)guest(5, 1);
+  hypervisor.make(5, 1);  // not introduced: a mapped ring would prevent the reuse
   EXPECT_EQ(put("/old", {"n5"}), "OK");
   hypervisor.make(5, 2);  // nobody told us yet
   EXPECT_EQ(put("/new", {"n0", "r5"}), "OK");

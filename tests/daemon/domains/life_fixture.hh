@@ -41,6 +41,7 @@ class LifeTest : public testing::Test {
       : journal(mode) {
     run = std::make_unique<CoreRun>(journal, &hypervisor, rings, perms, stats, first_tree(), 0,
                                     options);
+    hypervisor.is_mapped = [this](DomId domid) { return rings.rings.contains(domid); };
     hypervisor.make(0, 0);
     run->server.recover({}, hypervisor.list(), [this] { return attach_own(); });
     dom0 = &socket();

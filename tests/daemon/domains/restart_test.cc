@@ -452,6 +452,8 @@ TEST_F(Restart, RandomLivesReplayToTheSameState) {
           scan();
           break;
         case 7:
+          if (hypervisor.exist.contains(domid)) hypervisor.set_handle(domid, ++life);
+          server().lifecycle().refresh_handles();
           (void)call(*dom0, wire::kResume, {text});
           break;
         case 8:

@@ -115,6 +115,13 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
   std::uint32_t full_tx_ = 0;
 };
 
+TEST_F(LiveUpdateGuests, F8_AGuestWhoseHandleChangesIsKept) {
+  FakeGuest& guest = add(1);
+  machine_.set_handle(1, {0xa1});
+  ASSERT_EQ(update({copy_of_ours("new")}).code, 0);
+  EXPECT_TRUE(read(guest, "large") == large_);
+}
+
 TEST_F(LiveUpdateGuests, H5_GuestsGoOnWithAllThatWasUnderWay) {
   const std::string copies[] = {copy_of_ours("even"), copy_of_ours("odd")};
   for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);

@@ -216,13 +216,13 @@ class KeptRingTest : public testing::Test {
                      {.sessions = *run->kept, .report = report, .beginnings = run->beginnings});
     const auto now = xen.domains();
     run->server.recover(report.system, *now, [this] { return run->rings.attach_own(0); });
-    xen.drop_unclaimed();
     run->rings.resume();
     run->sockets =
         std::make_unique<daemon::SocketServer>(run->loop, run->server, listener_.get(), *run->kept);
     run->sockets->resume(report);
     run->server.fire_again(replayed);
     run->server.clean_up_dead_domains();
+    run->server.lifecycle().drop_unclaimed_channels();
     run->server.forget_lost_sessions();
     run->server.end_of_pass();
     flush();

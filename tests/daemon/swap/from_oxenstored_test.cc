@@ -93,6 +93,17 @@ TEST_F(FromOxenstored, H13_WatchesStayAndFire) {
   EXPECT_EQ(watcher.call(support::kWatch, zstrings({"relative", "two"})).error(), "EEXIST");
 }
 
+TEST_F(FromOxenstored, F8_AGuestWhoseHandleChangesIsKept) {
+  FakeGuest three = guest(3);
+  ASSERT_EQ(write(three, "vm", "/vm/00000000-0000-0000-0000-000000000001"), "");
+  machine().set_handle(3, {0xa1});
+  swap();
+  machine().set_handle(3, {0xa2});
+  machine().raise_domain_exception();
+  ASSERT_TRUE(machine().heard());
+  EXPECT_EQ(read(three, "vm"), "/vm/00000000-0000-0000-0000-000000000001");
+}
+
 TEST_F(FromOxenstored, H13_GuestsOnRingsGoOn) {
   FakeGuest kernel(machine().machine(), 0);
   FakeGuest three = guest(3);

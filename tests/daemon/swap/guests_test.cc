@@ -174,6 +174,17 @@ TEST_P(GuestsThroughASwap, H9_AnIdleGuestKeepsItsEventChannel) {
   EXPECT_TRUE(machine().gone(3));
 }
 
+TEST_P(GuestsThroughASwap, F8_AGuestWhoseHandleChangesIsKept) {
+  FakeGuest three = guest(3);
+  ASSERT_EQ(write(three, "vm", "/vm/00000000-0000-0000-0000-000000000001"), "");
+  machine().set_handle(3, {0xa1});
+  swap();
+  machine().set_handle(3, {0xa2});
+  machine().raise_domain_exception();
+  ASSERT_TRUE(machine().heard());
+  EXPECT_EQ(read(three, "vm"), "/vm/00000000-0000-0000-0000-000000000001");
+}
+
 // What the C daemon does not do no guest is to wait for.
 TEST_P(GuestsThroughASwap, A19_ThePageOffersWhatTheDaemonDoes) {
   FakeGuest three = guest(3);

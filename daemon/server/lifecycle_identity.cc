@@ -1,0 +1,106 @@
+// Decides whether the domain that has a domid now is the one that the state knows (F8). See
+// docs/architecture.md, "Domain identity".
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstring>
+#include <string>
+
+#include "daemon/server/lifecycle.hh"
+#include "daemon/server/server.hh"
+#include "store/toolstack_nodes.hh"
+
+namespace vxs::daemon {
+
+Lifecycle::Identity Lifecycle::identify(const Domain& domain, const DomainInfo& info) {
+  // Only one side may have an id: a C xenstored's stream has ids that Xen does not report to us.
+  if (domain.unique_id != 0 && info.unique_id != 0) {
+    return domain.unique_id == info.unique_id ? Identity::kSame : Identity::kOtherUniqueId;
+  }
+  // Xen does not free a domid while one of the domain's pages is mapped. A ring that has a
+  // connection is mapped, even if it is frozen.
+  if (connection_of(domain) != nullptr) return Identity::kSame;
+  if (domain.introduced) {
+    // Destroying a domain closes its event channels.
+    const auto channel = hypervisor_->inherited_channel(info.domid);
+    if (channel.state == InheritedChannel::State::kConnected) return Identity::kSame;
+    if (rings_.was_replaced(info.domid, domain.remote_port)) return Identity::kOtherRing;
+  }
+  if (domain.handle == info.handle) return Identity::kSame;
+  // Destroying a domain raises VIRQ_DOM_EXC, so no domid has been reused if none was raised since
+  // the last scan. `info` was read before this check.
+  const bool none_destroyed = scanned_ && !rings_.domain_exception_pending();
+  return none_destroyed ? Identity::kSame : Identity::kOtherHandle;
+}
+
+bool Lifecycle::told_by_number(DomId domid, const Domain& domain) const {
+  if (domain.unique_id == 0) return false;
+  const auto info = hypervisor_->domain(domid);
+  return !info || !*info || (*info)->unique_id != 0;  // scan() handles a domain that is gone
+}
+
+bool Lifecycle::confirm_identity(const DomainInfo& info) {
+  const Domain& domain = *domains_.find(info.domid);
+  std::string reason;
+  switch (identify(domain, info)) {
+    case Identity::kSame:
+      if (domain.handle != info.handle) record_handle(domain, info);
+      return true;
+    case Identity::kOtherUniqueId:
+      reason = fmt::format("its unique id changed from {} to {}", domain.unique_id, info.unique_id);
+      break;
+    case Identity::kOtherRing:
+      reason = "its ring page and event channel are not the ones that were introduced";
+      break;
+    case Identity::kOtherHandle:
+      reason = fmt::format(
+          "its handle changed from {} to {}, and neither a mapped ring nor a bound event channel "
+          "proves that it is the same domain",
+          store::uuid_text(domain.handle), store::uuid_text(info.handle));
+      break;
+  }
+  server_.observer().warn(
+      fmt::format("domain {} is treated as a new domain: {}. Removing the nodes and permissions of "
+                  "the previous domain with this domid",
+                  info.domid, reason));
+  return false;
+}
+
+void Lifecycle::record_handle(const Domain& domain, const DomainInfo& info) {
+  server_.observer().info(fmt::format("domain {} changed its handle from {} to {}", info.domid,
+                                      store::uuid_text(domain.handle),
+                                      store::uuid_text(info.handle)));
+  server_.record_fact(store::DomainKnown{.domid = info.domid,
+                                         .incarnation = domain.incarnation,
+                                         .handle = info.handle,
+                                         .unique_id = domain.unique_id});
+}
+
+void Lifecycle::refresh_handles() {
+  const auto& known = domains_.state().domains;
+  const auto is_guest = [this](const auto& one) { return !domains_.permanent(one.first); };
+  if (!with_xen() || std::none_of(known.begin(), known.end(), is_guest)) return;
+  const auto now = hypervisor_->domains();
+  if (!now) {
+    warn(Repeated::kNoList, fmt::format("cannot list the domains to check their handles: {}",
+                                        std::strerror(now.error())));
+    return;
+  }
+  for (const DomainInfo& info : *now) {
+    const Domain* domain = domains_.find(info.domid);
+    if (domain == nullptr || domain->handle == info.handle) continue;
+    if (info.dying || domains_.permanent(info.domid) || dead_.contains(info.domid)) continue;
+    // A domain that was replaced is left to scan(), which its predecessor's VIRQ triggers.
+    if (identify(*domain, info) == Identity::kSame) record_handle(*domain, info);
+  }
+}
+
+void Lifecycle::refresh_handles_if_due() {
+  constexpr std::int64_t kIntervalUs = 2'000'000;
+  const std::int64_t now = server_.clock().monotonic_us();
+  if (now < handles_due_us_) return;
+  handles_due_us_ = now + kIntervalUs;
+  refresh_handles();
+}
+
+}  // namespace vxs::daemon

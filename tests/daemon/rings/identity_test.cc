@@ -1,0 +1,215 @@
+// A domain whose handle changes stays the same domain. A domain that reuses a domid does not.
+#include <gmock/gmock.h>
+
+#include "tests/daemon/rings/kept_fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using daemon::Lifecycle;
+using testing::Contains;
+using testing::HasSubstr;
+using testing::IsEmpty;
+
+class Identity : public KeptRingTest {
+ protected:
+  static constexpr std::uint8_t kNewHandle = 0x77;
+
+  Identity() {
+    introduce(1);
+    introduce(2);
+    EXPECT_EQ(write(1, "/mine", "1"), "OK");
+    first_ = incarnation(1);
+  }
+
+  Lifecycle& lifecycle() { return run->server.lifecycle(); }
+  /// 0 if the domain is not known.
+  Incarnation incarnation(DomId domid) {
+    const daemon::Domain* domain = run->domains.find(domid);
+    return domain == nullptr ? 0 : domain->incarnation;
+  }
+  void advance(std::int64_t seconds) {
+    clock.now_us += seconds * 1'000'000;
+    (void)run->server.tick();
+    pass();
+  }
+  void watch_domains() {
+    ASSERT_TRUE(run->rings.watch_domains([this] { lifecycle().scan_now(); }));
+  }
+  /// The new domain has the handle and the port number of the old one.
+  void reuse_domid(DomId domid) {
+    xen.destroy_domain(domid);
+    create(domid);
+  }
+  void hide_page() { page_ = std::exchange(xen.at(1).page, nullptr); }
+  void show_page() { xen.at(1).page = std::exchange(page_, nullptr); }
+
+  void expect_kept() {
+    EXPECT_EQ(incarnation(1), first_);
+    ASSERT_NE(connection(1), nullptr);
+    EXPECT_EQ(read(1, "/mine"), "1");
+    EXPECT_EQ(run->domains.find(1)->handle, xen.at(1).info.handle);
+  }
+  void expect_replaced(const std::string& reason) {
+    EXPECT_NE(incarnation(1), first_);
+    EXPECT_FALSE(run->domains.introduced(1));
+    EXPECT_EQ(run->head.tree().find("/mine"), nullptr);
+    EXPECT_THAT(run->observer.said,
+                Contains(HasSubstr("domain 1 is treated as a new domain: " + reason)));
+  }
+
+ private:
+  Incarnation first_ = 0;
+  std::shared_ptr<MemoryHypervisor::Page> page_;
+};
+
+TEST_F(Identity, F8_AMappedRingProvesIdentity) {
+  xen.set_handle(1, kNewHandle);
+  lifecycle().scan_now();
+  expect_kept();
+  xen.set_handle(1, kNewHandle + 1);
+  ASSERT_TRUE(lifecycle().know(1, Lifecycle::Check::kYes));
+  expect_kept();
+  EXPECT_THAT(run->observer.said, IsEmpty());
+}
+
+TEST_F(Identity, AFrozenRingProvesIdentity) {
+  run->server.freeze(*connection(1));
+  xen.set_handle(1, kNewHandle);
+  lifecycle().scan_now();
+  xen.set_handle(1, kNewHandle + 1);
+  restart();
+  ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1)));
+  EXPECT_NE(run->head.tree().find("/mine"), nullptr);
+}
+
+TEST_F(Identity, AStubDomainKeepsItsTarget) {
+  ASSERT_TRUE(lifecycle().set_target(2, 1));
+  for (const DomId domid : {DomId{1}, DomId{2}}) xen.set_handle(domid, kNewHandle);
+  lifecycle().scan_now();
+  EXPECT_EQ(run->domains.find(2)->target, 1);
+  for (const DomId domid : {DomId{1}, DomId{2}}) xen.set_handle(domid, kNewHandle + 1);
+  restart();
+  expect_kept();
+  EXPECT_EQ(connection(2)->caller().target, 1);
+}
+
+TEST_F(Identity, F8_AnInheritedChannelProvesIdentity) {
+  die();
+  xen.set_handle(1, kNewHandle);
+  start();
+  expect_kept();
+  restart(false);  // the new handle was recorded
+  expect_kept();
+}
+
+TEST_F(Identity, AGuestThatReconnectedFromAnotherPortIsKept) {
+  die();
+  xen.move_channel(1, port_of(1), 40);
+  start();
+  ASSERT_NE(connection(1), nullptr);
+  EXPECT_NE(run->head.tree().find("/mine"), nullptr);
+}
+
+TEST_F(Identity, TheTimerRecordsANewHandle) {
+  advance(1);
+  xen.set_handle(1, kNewHandle);
+  advance(2);
+  restart(false);
+  expect_kept();
+}
+
+TEST_F(Identity, F8_J7_APortThatCanBeBoundAgainProvesNothing) {
+  die(false);
+  xen.set_handle(1, kNewHandle);
+  start();
+  expect_replaced("its handle changed from 01000000-0000-0000-0000-000000000000 to 77000000-");
+}
+
+TEST_F(Identity, F8_J7_ReuseWithTheSameHandleIsDetectedAfterACrash) {
+  die();
+  reuse_domid(1);
+  start();
+  expect_replaced("its ring page");
+}
+
+TEST_F(Identity, F8_J7_ReuseWithTheSameHandleIsDetectedAfterAGracefulStop) {
+  stop();
+  reuse_domid(1);
+  start_anew();
+  expect_replaced("its ring page");
+}
+
+TEST_F(Identity, F8_J7_ReuseByADomainThatIsNotBuiltYetIsDetected) {
+  die(false);
+  reuse_domid(1);
+  hide_page();
+  xen.at(1).channels.clear();
+  start();
+  expect_replaced("its ring page");
+}
+
+TEST_F(Identity, AGuestThatClearedItsFeaturesSurvivesAGracefulStop) {
+  guest(1).page().set_features(0);
+  stop();
+  start_anew();
+  expect_kept();
+}
+
+TEST_F(Identity, AWaitingRingKeepsItsChannelAsProof) {
+  hide_page();
+  for (std::uint8_t round = 0; round < 2; ++round) {
+    restart();
+    xen.set_handle(1, kNewHandle + round);
+    lifecycle().scan_now();
+    advance(1);
+  }
+  xen.set_handle(1, kNewHandle + 2);
+  show_page();
+  advance(1);
+  expect_kept();
+}
+
+TEST_F(Identity, F8_J7_AWaitingRingIsNotAttachedToANewDomain) {
+  hide_page();
+  restart();
+  const std::size_t bound = xen.bound();
+  reuse_domid(1);
+  advance(1);
+  expect_replaced("its ring page");
+  EXPECT_EQ(xen.bound(), bound - 1) << "the inherited channel is released";
+}
+
+TEST_F(Identity, F8_J7_IntroducingTheSuccessorOfAWaitingRingStartsANewDomain) {
+  const Incarnation before = incarnation(1);
+  hide_page();
+  restart();
+  reuse_domid(1);
+  ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1)));
+  EXPECT_NE(incarnation(1), before);
+  EXPECT_EQ(read(1, "/mine"), "ENOENT");
+}
+
+TEST_F(Identity, ADomainWithoutARingIsTheSameIfNoDomainWasDestroyed) {
+  watch_domains();
+  create(3);
+  const Incarnation before = lifecycle().life_of(3, Lifecycle::Check::kYes).value();
+  xen.set_handle(3, kNewHandle);
+  EXPECT_EQ(lifecycle().life_of(3, Lifecycle::Check::kYes), before);
+}
+
+TEST_F(Identity, F8_J7_AnUnhandledVirqLeavesADomainWithoutARingUnproven) {
+  watch_domains();
+  create(3);
+  const Incarnation before = lifecycle().life_of(3, Lifecycle::Check::kYes).value();
+  reuse_domid(3);
+  xen.set_handle(3, kNewHandle);
+  xen.destroy_domain(2);
+  lifecycle().refresh_handles();
+  EXPECT_NE(lifecycle().life_of(3, Lifecycle::Check::kYes), before);
+  pass();
+  EXPECT_EQ(incarnation(2), 0U) << "the VIRQ that the check read is still handled";
+}
+
+}  // namespace
+}  // namespace vxs::test

@@ -1,0 +1,73 @@
+// Guests cannot take the connection slots that dom0 needs.
+#include <gmock/gmock.h>
+
+#include "tests/daemon/rings/kept_fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using testing::AllOf;
+using testing::Contains;
+using testing::HasSubstr;
+
+// The area has 8 slots, of which rings may have 6: dom0's and those of 5 guests.
+class Slots : public KeptRingTest {
+ protected:
+  static constexpr DomId kGuests = 5, kExtra = 6;
+
+  Slots() {
+    for (DomId domid = 1; domid <= kGuests; ++domid) introduce(domid);
+    create(kExtra);
+  }
+  void expect_refused() {
+    const auto refused = run->server.lifecycle().introduce(kExtra, 0, port_of(kExtra));
+    ASSERT_FALSE(refused);
+    EXPECT_EQ(refused.error(), protocol::Error::kNospc);
+    EXPECT_FALSE(run->domains.introduced(kExtra));
+    EXPECT_THAT(run->observer.said, Contains(AllOf(HasSubstr("domain 6: cannot attach its ring"),
+                                                   HasSubstr("at most 6"), HasSubstr("hint:"))));
+  }
+};
+
+TEST_F(Slots, AnIntroduceBeyondTheLimitFailsUntilADomainIsReleased) {
+  expect_refused();
+  ASSERT_TRUE(run->server.lifecycle().release(1));
+  ASSERT_TRUE(run->server.lifecycle().introduce(kExtra, 0, port_of(kExtra)));
+  EXPECT_EQ(write(kExtra, "/a", "1"), "OK");
+}
+
+TEST_F(Slots, TheLimitHoldsAcrossRestartsAndEveryGuestKeepsItsSlot) {
+  restart();
+  expect_refused();
+  stop();
+  start_anew();
+  expect_refused();
+  for (DomId domid = 1; domid <= kGuests; ++domid) EXPECT_EQ(read(domid, "/"), "");
+}
+
+// A restore or a hot swap fills the area directly, and in any order.
+TEST(SlotReserve, GuestsAndClientsLeaveSlotsForTheHost) {
+  const auto sessions = daemon::Sessions::over(
+      daemon::test::make_area({.slots = 32, .output_limit = 1U << 20, .log_limit = 1U << 18}));
+  ConnectionId id = 0;
+  const auto add_ring = [&](DomId domid, bool host_ring) {
+    return sessions->area()
+        .open_slot({.connection = ++id,
+                    .kind = daemon::SessionKind::kRing,
+                    .peer = {.domid = domid, .command = {}},
+                    .host_ring = host_ring})
+        .has_value();
+  };
+  DomId guests = 0;
+  while (add_ring(static_cast<DomId>(100 + guests), false)) ++guests;
+  EXPECT_EQ(guests, 24);
+  int clients = 0;
+  daemon::Connection::Peer peer;
+  for (peer.id = ++id; sessions->add(peer, id) != nullptr; peer.id = ++id) ++clients;
+  EXPECT_EQ(clients, 6);
+  EXPECT_TRUE(add_ring(0, false));
+  EXPECT_TRUE(add_ring(1, true));
+}
+
+}  // namespace
+}  // namespace vxs::test
