@@ -5,9 +5,11 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <cstdlib>
+#include <cstring>
 #include <sstream>
 #include <utility>
 
@@ -99,6 +101,20 @@ bool KeptDescriptors::take_over() {
 
 void KeptDescriptors::release_unclaimed() {
   for (const std::string& name : std::exchange(unclaimed_, {})) release(name);
+}
+
+std::string KeptDescriptors::socket_path() const {
+  // Not listeners(): with volatile connections the socket is kept under another name.
+  for (const auto& [name, fd] : kept_) {
+    if (name.starts_with(kClientPrefix) || !is_listening(fd.get())) continue;
+    sockaddr_un address{};
+    socklen_t size = sizeof(address);
+    if (::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&address), &size) == 0 &&
+        address.sun_family == AF_UNIX && address.sun_path[0] == '/') {
+      return {address.sun_path, ::strnlen(address.sun_path, sizeof(address.sun_path))};
+    }
+  }
+  return {};
 }
 
 int KeptDescriptors::find(const std::string& name) const {

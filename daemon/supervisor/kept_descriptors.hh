@@ -46,6 +46,8 @@ class KeptDescriptors {
   [[nodiscard]] int find(const std::string& name) const;
   /// The sockets that clients connect to.
   [[nodiscard]] std::vector<int> listeners() const;
+  /// The path of the daemon's listening socket, or an empty string if none is kept.
+  [[nodiscard]] std::string socket_path() const;
   [[nodiscard]] const std::map<std::string, process::Descriptor>& all() const noexcept {
     return kept_;
   }

@@ -12,8 +12,10 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
+#include <cstring>
 #include <utility>
 
+#include "daemon/host/process/crash_record.hh"
 #include "daemon/host/process/signals.hh"
 #include "store/crash_point.hh"
 
@@ -51,6 +53,20 @@ bool is_our_child(pid_t pid) {
 
 int exit_code_of(int wait_status) {
   return WIFSIGNALED(wait_status) ? 128 + WTERMSIG(wait_status) : WEXITSTATUS(wait_status);
+}
+
+std::string crash_cause(std::optional<int> wait_status) {
+  // sigabbrev_np() would need glibc 2.32.
+  constexpr std::pair<int, const char*> kNames[] = {
+      {SIGSEGV, "SIGSEGV"}, {SIGABRT, "SIGABRT"}, {SIGKILL, "SIGKILL"}, {SIGBUS, "SIGBUS"},
+      {SIGILL, "SIGILL"},   {SIGFPE, "SIGFPE"},   {SIGSYS, "SIGSYS"},   {SIGTERM, "SIGTERM"}};
+  if (!wait_status) return "cause unknown";
+  const std::string text = describe_status(*wait_status);
+  if (is_journal_failure(*wait_status)) return text + ", journal I/O error";
+  for (const auto& [number, name] : kNames) {
+    if (WIFSIGNALED(*wait_status) && WTERMSIG(*wait_status) == number) return text + ", " + name;
+  }
+  return text;
 }
 
 }  // namespace
@@ -290,6 +306,7 @@ void Supervisor::handle_end() {
   // Another daemon serves already (process/second_start.hh): whoever waits for this one goes on.
   if (status == 0 && !ever_ready_ && !stopping_) tell_ready();
   const bool goes_on = must_go_on() || is_journal_failure(status);
+  if (status != 0 && goes_on) record_crash(known_status);
   if (!must_finish_stop(status) && (stopping_ || !goes_on || (status == 0 && !order_lost_))) {
     exit_code_ = exit_code_of(status);
     return;
@@ -302,6 +319,18 @@ void Supervisor::handle_end() {
       pid, describe_status(status), kept_.all().size(),
       backoff_ == 0ms ? std::string() : " in " + std::to_string(backoff_.count()) + " ms");
   retry_later();
+}
+
+void Supervisor::record_crash(std::optional<int> status) const {
+  const std::string socket = kept_.socket_path();
+  if (socket.empty()) return;
+  const std::string path = process::crash_record_path(socket);
+  const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
+      std::chrono::system_clock::now().time_since_epoch());
+  if (const auto done = process::record_crash(path, now.count(), crash_cause(status)); !done) {
+    spdlog::warn("supervisor: cannot record the crash in {}: {}", path,
+                 std::strerror(done.error()));
+  }
 }
 
 void Supervisor::end_trial(int status) {

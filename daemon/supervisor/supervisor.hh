@@ -91,6 +91,8 @@ class Supervisor {
   void tell_ready();
   void heard_child();
   void handle_end();
+  /// Updates the crash record next to the socket. `status` is the wait status, if it is known.
+  void record_crash(std::optional<int> status) const;
   /// The new program of a live update ended, with this wait status.
   void end_trial(int status);
   void retry_now();

@@ -1,0 +1,34 @@
+// The record of daemon crashes: a small file next to the socket. The supervisor writes it and vxs
+// reads it, so it outlives both processes and is available while the daemon is down.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include <tl/expected.hpp>
+
+namespace vxs::process {
+
+/// A crash that follows the previous one within this interval belongs to the same series.
+inline constexpr std::int64_t kCrashSeriesGapUs = 3'600'000'000;
+
+/// Times are wall-clock microseconds.
+struct CrashRecord {
+  std::uint64_t total = 0;    ///< since the file was created, normally since boot
+  std::uint64_t series = 0;   ///< crashes in the latest series
+  std::int64_t first_us = 0;  ///< first crash of that series
+  std::int64_t last_us = 0;
+  std::string cause;  ///< of the last crash, such as "signal 11, SIGSEGV"
+};
+
+[[nodiscard]] std::string crash_record_path(const std::string& socket);
+
+/// A missing or malformed file is an empty record. Error: an errno.
+[[nodiscard]] tl::expected<CrashRecord, int> read_crash_record(const std::string& path);
+
+/// Adds a crash and replaces the file atomically. `cause` is a single line. Error: an errno.
+[[nodiscard]] tl::expected<void, int> record_crash(const std::string& path, std::int64_t time_us,
+                                                   std::string_view cause);
+
+}  // namespace vxs::process
