@@ -47,6 +47,35 @@ std::vector<store::DomainLife> lives_of(const store::SystemState& state) {
   return lives;
 }
 
+/// The lines of CONTROL vxs-status about rings that are not served. A guest's frozen ring is not
+/// included, because the guest caused that itself.
+std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
+                        const Domains& domains) {
+  std::string text = "host-ring: ok\n";
+  for (const DomId domid : {domains.control_domid(), domains.store_domid()}) {
+    const auto outage = rings.outage(domid);
+    if (!outage) continue;
+    text = fmt::format(
+        "host-ring: {}\nhost-ring-domid: {}\nhost-ring-time-us: {}\nhost-ring-cause: {}\n",
+        outage->frozen ? "frozen" : "unattached", domid, outage->since_us, outage->cause);
+    break;
+  }
+  std::vector<DomId> guests;
+  std::optional<RingServer::Outage> first;
+  for (const DomId domid : lifecycle.unattached()) {
+    if (domains.served_always(domid)) continue;
+    guests.push_back(domid);
+    if (!first) first = rings.outage(domid);
+  }
+  text += fmt::format("unserved-rings: {}\n", guests.size());
+  if (first) {
+    text += fmt::format(
+        "unserved-rings-domains: {}\nunserved-rings-time-us: {}\nunserved-rings-cause: {}\n",
+        named(guests), first->since_us, first->cause);
+  }
+  return text;
+}
+
 /// CONTROL vxs-history: gives the history thread an order, or says how far one is.
 ControlResult order_history(HistoryThread* history, ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::Error::kInval);
@@ -379,6 +408,7 @@ void Daemon::add_control_commands() {
                                         : config_.keep_connections ? "none"
                                                                    : "not wanted");
     text += fmt::format("stopped-by-quota: {}\n", named(stopped_by_quota(server_->accounts())));
+    if (rings_) text += ring_status(*rings_, server_->lifecycle(), domains_);
     if (grant_) text += fmt::format("grant-left-ms: {}\n", grant_->left_us() / 1000);
     text += fmt::format("trace: {}\ntrace-lines-lost: {}\n",
                         trace_.is_open() ? trace_.file() : "off", trace_.lost_lines());

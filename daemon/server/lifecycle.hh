@@ -115,6 +115,8 @@ class Lifecycle {
   /// domains, with a line in the log for each. Call it before the first request, and after all
   /// connections were resumed, so that they get the events.
   void clean_up_dead_domains();
+  /// Running domains whose rings could not be attached since the restart.
+  [[nodiscard]] const std::set<DomId>& unattached() const noexcept { return unattached_; }
 
   // --- the Server's side -------------------------------------------------------
   /// The head got a commit. REQUIRES: with Xen; else nobody dies whose nodes are to be found.

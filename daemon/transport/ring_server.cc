@@ -45,6 +45,7 @@ RingServer::~RingServer() {
 void RingServer::start(Server& server, const Recovered& recovered) {
   server_ = &server;
   recovered_.emplace(recovered);
+  started_us_ = server.clock().wall_us();
   events_ = loop_.readable(hypervisor_.event_fd(), [this] { on_events(); });
   events_.enable();
   scan_ = loop_.timer([this] {
@@ -75,7 +76,11 @@ Ring* RingServer::find(DomId domid) const {
 HypervisorResult<Port> RingServer::add(DomId domid, std::unique_ptr<RingPage> page,
                                        Port remote_port) {
   const auto port = hypervisor_.bind_interdomain(domid, remote_port);
-  if (!port) return tl::unexpected(port.error());
+  if (!port) {
+    record_attach_failure(domid, fmt::format("cannot bind event channel {}: {}", remote_port,
+                                             std::strerror(port.error())));
+    return tl::unexpected(port.error());
+  }
   auto ring = std::make_unique<Ring>(domid, std::move(page));
   ring->port = *port;
   by_port_.insert_or_assign(*port, ring.get());
@@ -95,12 +100,15 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
                             area.ring_count(), area.ring_limit(),
                             area.open_count() - area.ring_count(), area.slot_count(),
                             area.ring_count() < area.ring_limit() ? " or close clients" : ""));
+    record_attach_failure(domid, "no free connection slot");
     return tl::unexpected(AttachError{.code = ENOSPC});
   }
   auto page = hypervisor_.map_ring(domid);
   if (!page) {
     warn(domid,
          fmt::format("the ring page (grant 1) cannot be mapped: {}", std::strerror(page.error())));
+    record_attach_failure(domid,
+                          fmt::format("cannot map the ring page: {}", std::strerror(page.error())));
     return tl::unexpected(AttachError{.code = page.error()});
   }
   if (honour_page_port) {
@@ -140,7 +148,11 @@ bool RingServer::was_replaced(DomId domid, Port remote_port) {
 HypervisorResult<Port> RingServer::attach_own(DomId domid) {
   if (find(domid) != nullptr) return tl::unexpected(EBUSY);
   auto own = hypervisor_.map_own_ring();
-  if (!own) return tl::unexpected(own.error());
+  if (!own) {
+    record_attach_failure(domid, fmt::format("cannot map the ring page or read its port: {}",
+                                             std::strerror(own.error())));
+    return tl::unexpected(own.error());
+  }
   return add(domid, std::move(own->page), own->remote_port);
 }
 
@@ -152,12 +164,14 @@ void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
   const auto anew = open_session(*ring, begin);
   if (!anew) {
     ring->connection = nullptr;
+    record_attach_failure(domid, "out of memory for its session");
     warn(domid,
          "no memory for its session: it cannot use the store until it is released and introduced "
          "again");
     return;
   }
   by_connection_.insert_or_assign(&connection, ring);
+  outages_.erase(domid);
 
   const auto page = ring->page();
   const std::uint32_t features = connection.peer().features;
@@ -218,6 +232,7 @@ bool RingServer::reintroduce(DomId domid, Port remote_port) {
 }
 
 void RingServer::detach(DomId domid) {
+  outages_.erase(domid);
   const auto found = rings_.find(domid);
   if (found == rings_.end()) {
     recovered_->sessions.forget_rings(
@@ -454,11 +469,31 @@ void RingServer::freeze(Ring& ring, const Offence& offence) {
     ring.page().set_error(static_cast<std::uint32_t>(offence.error));
   }
   server_->freeze(*ring.connection);
+  outages_[ring.domid()] = {
+      .frozen = true, .since_us = server_->clock().wall_us(), .cause = std::string(offence.what)};
   ring.session->begin_anew(*server_);
   notify(ring);
   warn(ring.domid(),
        fmt::format("{}: its ring is not served until it connects or is introduced again",
                    offence.what));
+}
+
+void RingServer::record_attach_failure(DomId domid, std::string cause) {
+  Outage& outage = outages_[domid];
+  if (outage.since_us == 0) outage.since_us = server_->clock().wall_us();
+  outage.cause = std::move(cause);
+}
+
+std::optional<RingServer::Outage> RingServer::outage(DomId domid) const {
+  const Ring* const ring = find(domid);
+  const bool attached = ring != nullptr && ring->connection != nullptr;
+  if (attached && !ring->connection->is_frozen()) return std::nullopt;
+  if (const auto known = outages_.find(domid); known != outages_.end()) return known->second;
+  // The failure happened in a previous process.
+  return Outage{.frozen = attached,
+                .since_us = started_us_,
+                .cause = attached ? "protocol violation before the daemon last restarted"
+                                  : "its event channel is unknown"};
 }
 
 std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_t features) {

@@ -110,6 +110,15 @@ class RingServer final : public Rings {
 
   [[nodiscard]] std::size_t ring_count() const noexcept { return rings_.size(); }
 
+  /// The reason why a ring is not served.
+  struct Outage {
+    bool frozen = false;        ///< after a protocol violation; otherwise it could not be attached
+    std::int64_t since_us = 0;  ///< wall clock; not earlier than the start of this process
+    std::string cause;
+  };
+  /// The outage of a domain that should have a ring, or nothing if its ring is served.
+  [[nodiscard]] std::optional<Outage> outage(DomId domid) const;
+
  private:
   /// Why a ring is frozen, for the guest and for the log.
   struct Offence {
@@ -158,6 +167,8 @@ class RingServer final : public Rings {
   void note_touched(Ring& ring);
   void notify(Ring& ring);
   void warn(DomId domid, std::string_view sentence);
+  /// Records why a ring could not be attached. Repeated failures keep the time of the first.
+  void record_attach_failure(DomId domid, std::string cause);
 
   EventLoop& loop_;
   Hypervisor& hypervisor_;
@@ -190,6 +201,9 @@ class RingServer final : public Rings {
   /// uses one may still be running (J22, XSA-233, XSA-425).
   std::vector<std::unique_ptr<Ring>> gone_;
   std::vector<Connection*> dirty_;  ///< reused by flush()
+  /// The latest failure of each ring. outage() checks whether it still applies.
+  std::map<DomId, Outage> outages_;
+  std::int64_t started_us_ = 0;  ///< wall clock
   DomId next_scan_ = 0;
   bool stopping_ = false;
   logging::RateLimiter limiter_;
