@@ -34,6 +34,7 @@ vxs_library(vxs_tool
     vxs/options.cc
     vxs/output.cc
     vxs/path.cc
+    vxs/permission.cc
     vxs/pin.cc
     vxs/quota.cc
     vxs/retention.cc

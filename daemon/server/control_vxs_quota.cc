@@ -73,7 +73,7 @@ std::vector<DomId> stopped_by_quota(const Accounts& accounts) {
   for (const auto& [owner, account] : accounts.all()) {
     for (const auto& info : config::quota_infos()) {
       const auto& level = account->level(info.quota);
-      if (level.refused == 0 || info.quota == config::Quota::kOutstanding) continue;
+      if (level.refused == 0 || info.soft || info.quota == config::Quota::kOutstanding) continue;
       last_us[owner.domid] = std::max<std::int64_t>(last_us[owner.domid], level.refused_us);
     }
   }

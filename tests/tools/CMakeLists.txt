@@ -31,6 +31,13 @@ if(TARGET vxenstored)
   add_dependencies(vxs_test vxenstored)
 endif()
 
+if(TARGET vxenstored)
+  vxs_test(vxs_health_test
+    SOURCES alerts_test.cc health_test.cc permission_test.cc
+    LINK vxs_tool vxs_tools_test_support nlohmann_json::nlohmann_json util)
+  add_dependencies(vxs_health_test fakexen vxenstored vxenstored-supervise vxs)
+endif()
+
 # Files, functions and tests that the documents name are there.
 add_test(NAME documents COMMAND ${CMAKE_SOURCE_DIR}/tools/docs-check)
 
@@ -42,7 +49,7 @@ endif()
 
 if(TARGET vxenstored)
   add_test(NAME promtool_checks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks
-    $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored>)
+    $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxs_health_test>)
   set_tests_properties(promtool_checks PROPERTIES SKIP_RETURN_CODE 77)
   # What a newcomer runs first, but for what it installs and builds.
   add_test(NAME quickstart COMMAND ${CMAKE_SOURCE_DIR}/tools/quickstart --exit --built ${CMAKE_BINARY_DIR})

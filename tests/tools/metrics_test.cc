@@ -42,6 +42,7 @@ tools::Survey full_survey() {
   tools::Survey survey;
   survey.daemon = tools::DaemonStatus{{"pid", std::to_string(::getpid())},
                                       {"supervisor", "none"},
+                                      {"host-ring", "ok"},
                                       {"history", "ended the daemon and is off"}};
   survey.replicator = tools::DaemonStatus{{"etcd", "ok"}, {"behind", "0.2 s"}};
   survey.location.history_bytes = 1;
@@ -63,11 +64,9 @@ TEST(MetricsText, HasAllThatAlertsAndDashboardAsk) {
   const std::string directory = support::required_env("VXS_SOURCE_DIR") + "/tools/monitoring/";
   const std::string dashboard = support::contents(directory + "dashboard.json");
   EXPECT_TRUE(nlohmann::json::accept(dashboard));
-  for (const std::string& asks : {support::contents(directory + "alerts.yml"), dashboard}) {
-    const auto names = names_in(asks);
-    EXPECT_GT(names.size(), 10U);
-    for (const std::string& name : names) EXPECT_TRUE(said.contains(name)) << name;
-  }
+  const auto names = names_in(support::contents(directory + "alerts.yml") + dashboard);
+  EXPECT_GT(names.size(), 10U);
+  for (const std::string& name : names) EXPECT_TRUE(said.contains(name)) << name;
   EXPECT_THAT(text, HasSubstr("vxenstored_history_state{state=\"given-up\"} 1\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_supervised 0\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_domain_stopped_timestamp_seconds{domid=\"5\","

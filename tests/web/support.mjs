@@ -18,7 +18,9 @@ export const patienceMs = Number(process.env.VXS_PAGE_PATIENCE_MS ?? 300_000);
 /// A daemon with all that it has in `dir`. {environment, pid, write(path, value), settle(), stop()}
 export async function startDaemon(dir) {
   const environment = { ...process.env, XENSTORED_RUNDIR: dir, XENSTORED_PATH: `${dir}/socket` };
-  const child = spawn(`${build}/daemon/vxenstored`, ['--no-fork', '--xen', 'off', '--pid-file', `${dir}/pid`], {
+  // With volatile connections, the page does not warn that there is no supervisor.
+  const options = ['--no-fork', '--xen', 'off', '--connections', 'volatile', '--pid-file', `${dir}/pid`];
+  const child = spawn(`${build}/daemon/vxenstored`, options, {
     env: environment,
     stdio: 'inherit',
   });

@@ -1,112 +1,170 @@
-# What an operator has to know of a host's Xenstore. To Prometheus: rule_files of prometheus.yml.
-# `vxs status` on the host says the same, and more.
+# Prometheus alert rules. Add this file to rule_files in prometheus.yml.
+#
+# Each rule in the first group selects one of the problems that `vxs status` reports. Thresholds and
+# time windows belong in tools/vxs/troubles.cc, not here. `for: 1m` only delays the notification for
+# a condition that may clear between two scrapes.
 groups:
   - name: vxenstored
     rules:
       - alert: XenstoreDown
-        expr: vxenstored_up == 0
+        expr: vxenstored_problem{problem="daemon-down"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No vxenstored answers on {{ $labels.instance }}
+          summary: vxenstored is not responding on {{ $labels.instance }}
           description: >-
-            No VM can be started, changed or stopped there; those that run go on. See
-            `journalctl -t xenstored`, and start it if none runs. Or a stock daemon serves instead:
-            `vxs status` tells.
+            Running VMs continue, but none can be started, changed or stopped. See `journalctl -t
+            xenstored`. `vxs status` shows whether a stock daemon is serving instead.
+
+      - alert: XenstoreDaemonCrashed
+        expr: vxenstored_problem{problem="daemon-crashed"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: vxenstored on {{ $labels.instance }} crashed within the last hour
+          description: >-
+            The supervisor restarts the daemon and clients stay connected. `vxs status` shows the
+            count, time and signal. See `journalctl -t xenstored`.
+
+      - alert: XenstoreHostRingUnserved
+        expr: vxenstored_problem{problem="host-ring-unserved"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: dom0's kernel on {{ $labels.instance }} cannot use Xenstore
+          description: >-
+            Its ring is not served, so its backends cannot connect devices. `vxs status` shows the
+            cause and the remedy.
+
+      - alert: XenstoreGuestRingsUnserved
+        expr: vxenstored_problem{problem="guest-rings-unserved"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Running guests on {{ $labels.instance }} cannot use Xenstore
+          description: >-
+            Their rings could not be attached after a daemon restart. `vxs status` lists the guests
+            and the cause.
+
+      - alert: XenstoreEventsMissed
+        expr: vxenstored_problem{problem="events-missed"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Watch events were lost on {{ $labels.instance }} within the last hour
+          description: >-
+            A dom0 client stopped reading, or a driver domain exceeded its memory quota. Devices may
+            have failed to connect. `vxs status` names the watcher.
 
       - alert: XenstoreWritesRefused
-        expr: vxenstored_journal_failing == 1
+        expr: vxenstored_problem{problem="journal-failing"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Xenstore on {{ $labels.instance }} refuses every write
-          description: The journal takes none. `vxs status` names its directory; make room there.
+          summary: Xenstore on {{ $labels.instance }} rejects all writes
+          description: >-
+            The journal cannot be written. `vxs status` names its directory; free space there.
 
+      - alert: XenstoreHistoryNotWritten
+        expr: vxenstored_problem{problem="history-not-written"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The Xenstore history on {{ $labels.instance }} is not being written
+          description: >-
+            Xenstore is unaffected, but the history will have a gap. `vxs status` shows the cause.
+
+      - alert: XenstoreReplicationNoQuorum
+        expr: vxenstored_problem{problem="replication-no-quorum"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Xenstore on {{ $labels.instance }} cannot reach an etcd quorum
+          description: Changes are not replicated, and clients of a shared store wait. Check etcd.
+
+      - alert: XenstoreEventFlood
+        expr: vxenstored_problem{problem="event-flood"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A guest on {{ $labels.instance }} caused a flood of watch events within the last hour
+          description: >-
+            Only the events that this guest caused were coalesced. `vxs status` names the guest, and
+            `vxs top` shows what it writes.
+
+      - alert: XenstoreJournalLacksRoom
+        expr: vxenstored_problem{problem="journal-disk-low"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Low disk space for the Xenstore journal on {{ $labels.instance }}
+          description: >-
+            The journal may grow by more than the free space, and all writes would then fail. `vxs
+            status` names its directory; free space there.
+
+      - alert: XenstoreJournalNearlyFull
+        expr: vxenstored_problem{problem="journal-nearly-full"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The Xenstore journal on {{ $labels.instance }} is nearly full
+          description: Guests that write heavily are throttled. `vxs top` shows the top writers.
+
+      - alert: XenstoreHistoryRestsSoon
+        expr: vxenstored_problem{problem="history-disk-low"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Low disk space for the Xenstore history on {{ $labels.instance }}
+          description: Free space on that filesystem, or the history will be suspended.
+
+      - alert: XenstoreUnsupervised
+        expr: vxenstored_problem{problem="unsupervised"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: vxenstored on {{ $labels.instance }} has no supervisor
+          description: >-
+            All clients are disconnected when the daemon exits. Start it with vxenstored.service.
+
+      - alert: XenstoreRequestKillsDaemon
+        expr: vxenstored_problem{problem="poison-requests"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: A request repeatedly crashed vxenstored on {{ $labels.instance }}
+          description: >-
+            The request is saved in a file that `vxs status` names. Report it, then remove the file.
+
+      - alert: XenstoreReplicationBehind
+        expr: vxenstored_problem{problem="replication-behind"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Xenstore replication on {{ $labels.instance }} has stopped or is lagging
+          description: If the host fails, its latest changes are lost. `vxs status` shows the cause.
+
+      - alert: XenstoreHistoryQuotaExceeded
+        expr: vxenstored_problem{problem="history-quota-exceeded"} == 1
+        labels: {severity: info}
+        annotations:
+          summary: A guest on {{ $labels.instance }} exceeded its history quota
+          description: Its values are omitted from the history. `vxs status` names the guest.
+
+      - alert: XenstoreGuestStopped
+        expr: vxenstored_problem{problem="guest-quota-exceeded"} == 1
+        labels: {severity: info}
+        annotations:
+          summary: >-
+            VM {{ $labels.name }} (domain {{ $labels.domid }}) on {{ $labels.instance }} reached its
+            limit of {{ $labels.quota }}
+          description: >-
+            Xenstore rejected its requests, and its drivers may fail. `vxs quota {{ $labels.domid
+            }}` shows its usage.
+
+  # Failures of the monitoring itself, during which the rules above see stale data.
+  - name: vxenstored-monitoring
+    rules:
       - alert: XenstoreMetricsOld
         expr: time() - node_textfile_mtime_seconds{file=~".*vxenstored[.]prom"} > 300
         labels: {severity: warning}
         annotations:
-          summary: Nothing is known of Xenstore on {{ $labels.instance }}
-          description: The file of metrics is old. See `systemctl status vxenstored-metrics.timer`.
-
-      - alert: XenstoreRestartsOften
-        expr: increase(vxenstored_starts_total[15m]) > 3
-        labels: {severity: warning}
-        annotations:
-          summary: vxenstored on {{ $labels.instance }} dies again and again
-          description: Clients stay connected and wait meanwhile. See `journalctl -t xenstored`.
-
-      - alert: XenstoreRequestKillsDaemon
-        expr: vxenstored_killing_requests > 0
-        labels: {severity: warning}
-        annotations:
-          summary: A request killed vxenstored on {{ $labels.instance }} until it was refused
-          description: It is kept in a file that `vxs status` names. Report it, and remove the file.
-
-      - alert: XenstoreUnsupervised
-        expr: vxenstored_supervised == 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: vxenstored on {{ $labels.instance }} has no supervisor
-          description: When the daemon ends everybody is disconnected. Start it by vxenstored.service.
-
-      - alert: XenstoreJournalNearlyFull
-        expr: vxenstored_journal_bytes > 0.75 * vxenstored_journal_limit_bytes
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The journal of Xenstore on {{ $labels.instance }} is nearly full
-          description: Guests that write much have to wait. `vxs top` says who writes most.
-
-      - alert: XenstoreJournalLacksRoom
-        expr: >-
-          vxenstored_filesystem_free_bytes{beside="journal"}
-          < ignoring(beside) (vxenstored_journal_limit_bytes - vxenstored_journal_bytes)
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The file system of the journal of Xenstore on {{ $labels.instance }} is nearly full
-          description: >-
-            {{ $value | humanize1024 }}B are free, less than the journal may still take. Without room
-            every write is refused. `vxs status` names its directory; make room there.
-
-      - alert: XenstoreHistoryNotWritten
-        expr: vxenstored_history_state{state!~"ok|off"} == 1
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The history of Xenstore on {{ $labels.instance }} is {{ $labels.state }}
-          description: >-
-            The store goes on, and what happens now will be missing in the history. `vxs status` says
-            what to do; resting means that its file system is nearly full.
-
-      - alert: XenstoreHistoryRestsSoon
-        expr: >-
-          vxenstored_filesystem_free_bytes{beside="history"}
-          < ignoring(beside) 2 * vxenstored_history_keeps_free_bytes
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The disk below the history of Xenstore on {{ $labels.instance }} is nearly full
-          description: >-
-            {{ $value | humanize1024 }}B are free. Make room there, or the history will rest.
-
-      - alert: XenstoreGuestStopped
-        expr: time() - vxenstored_domain_stopped_timestamp_seconds < 600
-        labels: {severity: info}
-        annotations:
-          summary: >-
-            VM {{ $labels.name }} (domain {{ $labels.domid }}) on {{ $labels.instance }} reached its limit
-            of {{ $labels.quota }}
-          description: >-
-            Xenstore refuses it more, and its drivers may fail. `vxs quota {{ $labels.domid }}` says
-            what it uses.
-
-      - alert: XenstoreReplicationBehind
-        expr: vxenstored_replication_behind_seconds > 60 or vxenstored_replication_up == 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: The copy of Xenstore of {{ $labels.instance }} in etcd is old
-          description: Should the host die, its last changes are lost. `vxs status` says what is wrong.
+          summary: The Xenstore metrics of {{ $labels.instance }} are stale
+          description: See `systemctl status vxenstored-metrics.timer vxenstored-metrics`.

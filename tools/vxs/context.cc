@@ -15,6 +15,7 @@
 #include "store/history/history_epochs.hh"
 #include "store/history_reader/main_line.hh"
 #include "tools/vxs/exit_code.hh"
+#include "tools/vxs/permission.hh"
 #include "tools/vxs/up_to_date.hh"
 
 namespace vxs::tools {
@@ -26,7 +27,10 @@ reader::ReadResult<Location> locate(const CommonOptions& common) {
   std::optional<std::string> file;
   if (!common.config.empty()) file = common.config;
   const auto config = config::resolve(options, file, config::process_environment());
-  if (!config) return reader::bad_request(config.error().text);
+  if (!config) {
+    const std::string& text = config.error().text;
+    return is_permission_error(text) ? reader::unreadable(text) : reader::bad_request(text);
+  }
   Location location;
   location.state_dir = config->state_dir;
   location.history_dir = common.repository.empty() ? config->history_dir() : common.repository;
@@ -44,7 +48,7 @@ reader::ReadResult<reader::Repository> open_history(const Context& context) {
   const auto location = locate(context.common);
   if (!location) return tl::make_unexpected(location.error());
   if (const auto done = bring_up_to_date(location->history_dir); !done) {
-    std::cerr << "vxs: the last changes may be missing: " << printable(done.error()) << '\n';
+    print_error("the last changes may be missing: " + done.error());
   }
   // A walk over 100,000 commits must not hash every object again; `vxs fsck` does.
   git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
@@ -141,9 +145,13 @@ reader::ReadResult<Place> find_place(const reader::Repository& repository,
   return Place{.path = *std::move(path), .vm = *vm};
 }
 
+void print_error(const std::string& message) {
+  std::cerr << "vxs: " << printable(with_permission_hint(message)) << '\n';
+}
+
 int report(Context& context, const reader::ReadError& error) {
   context.out.flush();
-  std::cerr << "vxs: " << printable(error.message) << '\n';
+  print_error(error.message);
   switch (error.kind) {
     case reader::ReadError::Kind::kNotFound:
       return kExitFinding;

@@ -76,6 +76,8 @@ struct Place {
 /// the end is forgiven. Errors: kUsage.
 [[nodiscard]] reader::ReadResult<std::string> canonical_path(std::string_view path);
 
+/// Prints "vxs: <message>" on stderr, with the hint for permission errors (permission.hh).
+void print_error(const std::string& message);
 /// Says "vxs: …" on stderr and returns the exit code that belongs to the error.
 int report(Context& context, const reader::ReadError& error);
 

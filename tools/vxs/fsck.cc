@@ -7,6 +7,7 @@
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
+#include "tools/vxs/permission.hh"
 #include "tools/vxs/state_place.hh"
 
 namespace vxs::tools {
@@ -67,11 +68,14 @@ std::string chosen_journal(const CommonOptions& common, const Location& location
   return journal_directory(common, location, daemon ? &*daemon : nullptr);
 }
 
-/// Reads the journal as a start would. Returns whether there is one at all.
-bool check_journal(const std::string& directory, const Location& location, Findings& findings) {
+/// Reads the journal as a start would. Returns whether there is one at all. A permission error
+/// is returned as an error, because it is not evidence of damage.
+reader::ReadResult<bool> check_journal(const std::string& directory, const Location& location,
+                                       Findings& findings) {
   StateTree state(location.control_domid);
   const auto loaded = load_state(directory, state);
   if (!loaded) {
+    if (is_permission_error(loaded.error().message)) return tl::make_unexpected(loaded.error());
     findings.add("journal", {loaded.error().message, ""});
     return true;
   }
@@ -96,13 +100,17 @@ int run(Context& context, const FsckOptions& options) {
   if (!location) return report(context, location.error());
   Findings findings(context);
   // A clone has no journal.
-  const bool has_journal =
-      (context.common.repository.empty() || !context.common.state_dir.empty() ||
-       !options.journal_dir.empty()) &&
-      check_journal(chosen_journal(context.common, *location, options), *location, findings);
+  bool has_journal = false;
+  if (context.common.repository.empty() || !context.common.state_dir.empty() ||
+      !options.journal_dir.empty()) {
+    const auto checked =
+        check_journal(chosen_journal(context.common, *location, options), *location, findings);
+    if (!checked) return report(context, checked.error());
+    has_journal = *checked;
+  }
   reader::CheckCounts counts;
   std::error_code error;
-  if (has_journal && !std::filesystem::exists(location->history_dir, error)) {
+  if (has_journal && !std::filesystem::exists(location->history_dir, error) && !error) {
     findings.note("history: there is no repository at " + location->history_dir);
     return findings.finish(counts);
   }

@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "tools/vxs/daemon_status.hh"
+#include "tools/vxs/permission.hh"
 
 namespace vxs::tools {
 namespace {
@@ -22,7 +23,7 @@ tl::expected<std::string, std::string> ask(const Location& location,
   std::string arguments;
   for (const std::string& word : words) arguments.append(word).push_back('\0');
   auto answer = ask_daemon_text(location.socket, "vxs-history", arguments);
-  if (answer) return answer;
+  if (answer || is_permission_error(answer.error())) return answer;
   return tl::make_unexpected(answer.error() +
                              "; only a running vxenstored writes the history: start it first");
 }

@@ -16,6 +16,7 @@
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
+#include "tools/vxs/permission.hh"
 #include "tools/vxs/state_place.hh"
 
 namespace vxs::tools {
@@ -36,6 +37,7 @@ bool holds_anything(const std::string& directory) {
 /// A daemon would take the older state, or the history's, for the newer one.
 reader::ReadResult<void> check_fresh(const std::string& journal, const std::string& history) {
   for (const std::string& directory : {journal, history}) {
+    if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
     if (!holds_anything(directory)) continue;
     return reader::not_found(fmt::format(
         "{} holds a state already: stop the daemon and move it away, or name another place",

@@ -1,7 +1,6 @@
 // vxs: read the history and the state of vxenstored. See tools/man/vxs.1.
 #include <csignal>
 #include <exception>
-#include <iostream>
 #include <variant>
 
 #include "tools/vxs/commands.hh"
@@ -20,7 +19,7 @@ int main(int argc, char** argv) {
     Context context{options->common, out};
     return std::visit([&](const auto& command) { return run(context, command); }, options->command);
   } catch (const std::exception& error) {
-    std::cerr << "vxs: " << printable(error.what()) << '\n';
+    print_error(error.what());
     return kExitUnreadable;
   }
 }

@@ -9,6 +9,7 @@
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/metrics_server.hh"
 #include "tools/vxs/metrics_text.hh"
+#include "tools/vxs/open_store.hh"
 #include "tools/vxs/survey.hh"
 
 namespace vxs::tools {
@@ -38,22 +39,28 @@ store::IoResult<void> replace_file(const std::string& path, std::string_view tex
 }  // namespace
 
 int run(Context& context, const MetricsOptions& options) {
-  // Wrong settings are told before anybody waits for an answer.
-  if (const auto location = locate(context.common); !location) {
-    return report(context, location.error());
-  }
-  const auto text = [&context] {
-    const auto survey = make_survey(context.common);
-    return survey ? metrics_text(*survey) : std::string();
-  };
   if (!options.listen.empty()) {
+    // Fail at startup rather than at every scrape.
+    const auto location = locate(context.common);
+    if (!location) return report(context, location.error());
+    if (const auto denied = connect_denied(location->socket)) {
+      return report(context, {reader::ReadError::Kind::kUnreadable, *denied});
+    }
+    const auto text = [&context] {
+      const auto survey = make_survey(context.common);
+      if (!survey) print_error(survey.error().message);
+      return survey ? metrics_text(*survey) : std::string();
+    };
     return report(context, serve_metrics(options.listen, text).error());
   }
+  const auto survey = make_survey(context.common);
+  if (!survey) return report(context, survey.error());
+  for (const std::string& denied : survey->denied) print_error(denied);
   if (options.output.empty()) {
-    context.out.write(text());
+    context.out.write(metrics_text(*survey));
     return kExitOk;
   }
-  const auto written = replace_file(options.output, text());
+  const auto written = replace_file(options.output, metrics_text(*survey));
   if (written) return kExitOk;
   return report(context, {reader::ReadError::Kind::kUnreadable, written.error().what});
 }

@@ -6,19 +6,21 @@
 #include <array>
 #include <cstdlib>
 #include <fstream>
-#include <initializer_list>
 #include <sstream>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "store/read_text.hh"
 #include "tools/vxs/output.hh"
+#include "tools/vxs/permission.hh"
 #include "tools/vxs/state_place.hh"
+#include "tools/vxs/troubles.hh"
 
 namespace vxs::tools {
 namespace {
 
-using Labels = std::initializer_list<std::pair<std::string_view, std::string_view>>;
+using Labels = std::vector<std::pair<std::string_view, std::string_view>>;
 
 /// A number that the daemon says under `key` of its status.
 struct Told {
@@ -35,6 +37,8 @@ constexpr std::array kGauges{
     Told{"journal-budget", "journal_limit_bytes", "Size up to which the journal may grow."},
     Told{"poison-bundles", "killing_requests",
          "Requests that killed the daemon until it refused them, and that are kept for a report."},
+    Told{"unserved-rings", "unserved_guest_rings",
+         "Running guests whose rings could not be attached after a restart."},
 };
 constexpr std::array kCounters{
     Told{"start", "starts_total", "Starts of the daemon on this state."},
@@ -45,6 +49,13 @@ constexpr std::array kCounters{
     Told{"events", "watch_events_total", "Events for watches."},
     Told{"expired-events", "expired_watch_events_total",
          "Events that a guest did not read in time, and that were given up."},
+    Told{"dropped-events", "dropped_watch_events_total",
+         "Watch events dropped because a queue was full."},
+    Told{"coalesced-events", "coalesced_watch_events_total",
+         "Watch events replaced by an event for a common ancestor."},
+    Told{"missed-events", "missed_watch_events_total",
+         "Watch events lost by dom0 or by a guest that reads its ring."},
+    Told{"event-floods", "watch_event_floods_total", "Floods of watch events caused by guests."},
     Told{"refused-writes", "refused_writes_total",
          "Writes that failed because the journal did not take them."},
     Told{"delayed-writes", "delayed_writes_total",
@@ -68,7 +79,7 @@ class Text {
     text_ += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name_, help, type);
   }
   template <typename Number>
-  void add(Number value, Labels labels = {}) {
+  void add(Number value, const Labels& labels = {}) {
     text_ += name_;
     char before = '{';
     for (const auto& [label, of] : labels) {
@@ -124,8 +135,10 @@ void add_history(Text& text, const Survey& survey, const DaemonStatus& daemon) {
   if (state == "off") return;
   text.gauge("history_behind_records", "Changes that are not in the history yet.",
              told_number(daemon, "history-lag"));
-  text.gauge("history_bytes", "Size of the history.",
-             bytes_of_history(survey.location.history_dir));
+  if (!read_denied(survey.location.history_dir)) {
+    text.gauge("history_bytes", "Size of the history.",
+               bytes_of_history(survey.location.history_dir));
+  }
   text.gauge("history_keeps_free_bytes",
              "Room that the history leaves to others. It rests when there is no more.",
              told_number(daemon, "history-keeps-free"));
@@ -147,6 +160,10 @@ void add_daemon(Text& text, const Survey& survey, const DaemonStatus& daemon) {
   }
   text.gauge("journal_failing", "Whether every write is refused, because the journal takes none.",
              told(daemon, "journal") == "failing" ? 1 : 0);
+  if (const auto ring = told(daemon, "host-ring"); !ring.empty()) {
+    text.gauge("host_ring_up", "Whether the ring of dom0's kernel is served. Absent without Xen.",
+               ring == "ok" ? 1 : 0);
+  }
   for (const Told& each : kGauges) {
     text.gauge(each.metric, each.help, told_number(daemon, each.key));
   }
@@ -186,6 +203,31 @@ void add_room(Text& text, const Survey& survey) {
   }
 }
 
+void add_crashes(Text& text, const process::CrashRecord& crashes) {
+  text.begin("crashes_total", "counter", "Daemon crashes recorded by the supervisor.");
+  text.add(crashes.total);
+  if (crashes.total == 0) return;
+  text.gauge("last_crash_timestamp_seconds", "Time of the last daemon crash.",
+             crashes.last_us / 1'000'000);
+}
+
+/// The alert rules use only this metric, so they cannot disagree with `vxs status`.
+void add_problems(Text& text, const Survey& survey) {
+  const std::vector<Trouble> troubles = find_troubles(survey);
+  text.begin("problem", "gauge", "1 for each problem that vxs status reports.");
+  for (const ProblemKind& kind : kProblemKinds) {
+    bool present = false;
+    for (const Trouble& trouble : troubles) {
+      if (trouble.kind.name != kind.name) continue;
+      Labels labels{{"problem", kind.name}};
+      for (const auto& [label, value] : trouble.labels) labels.emplace_back(label, value);
+      text.add(1, labels);
+      present = true;
+    }
+    if (!present) text.add(0, {{"problem", kind.name}});
+  }
+}
+
 void add_replicator(Text& text, const DaemonStatus& replicator) {
   text.gauge("replication_up", "Whether changes are copied to etcd.",
              told(replicator, "etcd") == "ok" ? 1 : 0);
@@ -203,6 +245,8 @@ std::string metrics_text(const Survey& survey) {
   Text text;
   text.gauge("up", "Whether a vxenstored answers.", survey.daemon ? 1 : 0);
   if (survey.daemon) add_daemon(text, survey, *survey.daemon);
+  add_problems(text, survey);
+  add_crashes(text, survey.crashes);
   add_stopped(text, survey);
   add_room(text, survey);
   if (survey.replicator) add_replicator(text, *survey.replicator);

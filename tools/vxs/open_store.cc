@@ -1,11 +1,17 @@
 #include "tools/vxs/open_store.hh"
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
 #include <optional>
+
+#include "daemon/host/process/descriptor.hh"
 
 extern "C" {  // the header has no guard for C++
 #include <xenstore.h>
@@ -31,18 +37,46 @@ class SocketInEnvironment {
   std::optional<std::string> before_;
 };
 
+bool is_denial(int error) { return error == EACCES || error == EPERM; }
+
+std::string connect_error(const std::string& socket, int error) {
+  return fmt::format("{} {}: {}", is_denial(error) ? "cannot connect to" : "no daemon answers at",
+                     socket, std::strerror(error));
+}
+
+/// The errno of connecting to `socket`, or 0 on success.
+int probe_socket(const std::string& socket) {
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  if (socket.size() >= sizeof address.sun_path) return ENAMETOOLONG;
+  socket.copy(address.sun_path, socket.size());
+  const process::Descriptor probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const auto* const name = reinterpret_cast<const sockaddr*>(&address);
+  return probe && ::connect(probe.get(), name, sizeof address) == 0 ? 0 : errno;
+}
+
 }  // namespace
+
+std::optional<std::string> connect_denied(const std::string& socket) {
+  if (::faccessat(AT_FDCWD, socket.c_str(), W_OK, AT_EACCESS) == 0 || !is_denial(errno)) {
+    return std::nullopt;
+  }
+  return connect_error(socket, errno);
+}
 
 void CloseStore::operator()(xs_handle* handle) const noexcept { xs_close(handle); }
 
 tl::expected<StoreHandle, std::string> open_store(const std::string& socket) {
+  if (auto denied = connect_denied(socket)) return tl::make_unexpected(*std::move(denied));
   const SocketInEnvironment environment(socket);
   struct stat info {};
   // Without a socket libxenstore would try the kernel's device, which is another store.
   StoreHandle handle(stat(socket.c_str(), &info) == 0 ? xs_open(0) : nullptr);
   if (handle) return handle;
-  return tl::make_unexpected(
-      fmt::format("no daemon answers at {}: {}", socket, std::strerror(errno)));
+  // xs_open() falls back to the kernel's device, so its errno does not describe the socket.
+  const int fallback_error = errno;
+  const int error = probe_socket(socket);
+  return tl::make_unexpected(connect_error(socket, error != 0 ? error : fallback_error));
 }
 
 tl::expected<std::optional<std::string>, std::string> read_node(xs_handle* store,

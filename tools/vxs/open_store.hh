@@ -24,6 +24,9 @@ struct FreeMemory {
 template <typename T>
 using Freed = std::unique_ptr<T, FreeMemory>;
 
+/// An error message if the file permissions do not allow this user to connect to `socket`.
+[[nodiscard]] std::optional<std::string> connect_denied(const std::string& socket);
+
 /// Connects to the daemon at `socket`. Error: a sentence that says why there is no connection.
 [[nodiscard]] tl::expected<StoreHandle, std::string> open_store(const std::string& socket);
 

@@ -17,7 +17,7 @@ namespace {
 int obey(const Location& location, const std::vector<std::string>& words) {
   const auto done = order_of_daemon(location, words, [](auto, auto) {});
   if (done) return kExitOk;
-  std::cerr << "vxs: " << printable(done.error()) << '\n';
+  print_error(done.error());
   return kExitUnreadable;
 }
 

@@ -109,10 +109,7 @@ int run(Context& context, const QuotaOptions& options) {
     domid = *found;
   }
   const auto domains = ask_domain_uses(location->socket, domid);
-  if (!domains) {
-    std::cerr << "vxs: " << printable(domains.error()) << '\n';
-    return kExitUnreadable;
-  }
+  if (!domains) return report(context, {reader::ReadError::Kind::kUnreadable, domains.error()});
   if (domains->empty()) {
     std::cerr << "vxs: that domain owns nothing and has no ring\n";
     return kExitFinding;

@@ -62,7 +62,7 @@ int run(Context& context, const RedactOptions& options) {
       *location, words,
       [&shown](std::uint64_t bytes, std::uint64_t all) { show_progress(bytes, all, shown); });
   if (!done) {
-    std::cerr << "vxs: " << printable(done.error()) << '\n';
+    print_error(done.error());
     return kExitUnreadable;
   }
   if (!context.json()) {

@@ -6,6 +6,7 @@
 #include <fstream>
 
 #include "store/journal/load_state.hh"
+#include "tools/vxs/permission.hh"
 
 namespace vxs::tools {
 namespace {
@@ -26,6 +27,8 @@ StateTree::StateTree(DomId control) : tree_(first_tree(stats_, perms_, control))
 
 reader::ReadResult<store::RecoveryReport> load_state(const std::string& directory,
                                                      StateTree& state) {
+  // Otherwise an inaccessible journal could be mistaken for an absent one.
+  if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
   constexpr int kReadings = 5;  // a daemon that checkpoints meanwhile takes files away
   const auto env = store::make_posix_env();
   const store::Tree empty = state.tree();

@@ -10,8 +10,10 @@
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
+#include "tools/vxs/permission.hh"
 #include "tools/vxs/state_place.hh"
 #include "tools/vxs/survey.hh"
+#include "tools/vxs/troubles.hh"
 
 namespace vxs::tools {
 namespace {
@@ -102,8 +104,12 @@ std::vector<std::string> wrapped(std::string_view mark, std::string_view text) {
   return lines;
 }
 
-void write_troubles(Output& out, const std::vector<Trouble>& troubles, std::size_t rows) {
-  if (troubles.empty()) out.write(Colour::kGreen, "Nothing is wrong.\n");
+/// `complete`: all checks could be run.
+void write_troubles(Output& out, const std::vector<Trouble>& troubles, bool complete,
+                    std::size_t rows) {
+  if (troubles.empty() && complete) out.write(Colour::kGreen, "Nothing is wrong.\n");
+  if (troubles.empty() && !complete)
+    out.write("No problems found, but some checks were skipped.\n");
   for (std::size_t i = 0; i < troubles.size(); ++i) {
     const Trouble& trouble = troubles[i];
     const auto what = wrapped("! ", printable(trouble.what));
@@ -115,7 +121,7 @@ void write_troubles(Output& out, const std::vector<Trouble>& troubles, std::size
     }
     rows -= needed;
     for (const auto& line : what) {
-      out.write(trouble.urgent ? Colour::kRed : Colour::kYellow, line);
+      out.write(trouble.urgent() ? Colour::kRed : Colour::kYellow, line);
       out.write("\n");
     }
     for (const auto& line : advice) out.write(line + "\n");
@@ -190,7 +196,12 @@ Json json_of(const std::vector<Trouble>& troubles) {
   Json list = Json::array();
   for (const Trouble& trouble : troubles) {
     list.push_back(
-        {{"urgent", trouble.urgent}, {"what", trouble.what}, {"advice", trouble.advice}});
+        {{"problem", trouble.kind.name},
+         {"severity", to_string(trouble.kind.severity)},
+         {"urgent", trouble.urgent()},
+         {"time", trouble.time_us == 0 ? Json() : Json(reader::format_utc_time(trouble.time_us))},
+         {"what", trouble.what},
+         {"advice", trouble.advice}});
   }
   return list;
 }
@@ -201,7 +212,10 @@ int run(Context& context, const StatusOptions& options) {
   const auto survey = make_survey(context.common);
   if (!survey) return report(context, survey.error());
   const auto& daemon = survey->daemon;
-  const auto history = history_lines(survey->location);
+  const auto history = history_lines(survey->location).map_error([](reader::ReadError error) {
+    error.message = with_permission_hint(std::move(error.message));
+    return error;
+  });
   const auto troubles = find_troubles(*survey);
   const Lines no_daemon{{"error", daemon ? "" : daemon.error()}};
   const Lines no_history{{"error", history ? "" : history.error().message}};
@@ -217,14 +231,17 @@ int run(Context& context, const StatusOptions& options) {
     for (const auto& [name, lines] : parts()) json[name] = part_json(lines);
     context.out.write(json_line(json));
   } else if (options.all) {
-    write_troubles(context.out, troubles, ~std::size_t{0});
+    write_troubles(context.out, troubles, survey->denied.empty(), ~std::size_t{0});
     for (const auto& [name, lines] : parts()) write_part(context.out, name, lines);
   } else {
-    write_troubles(context.out, troubles, kRowsForTroubles);
+    write_troubles(context.out, troubles, survey->denied.empty(), kRowsForTroubles);
     Summary(context.out, *survey).write(history);
   }
+  context.out.flush();
+  for (const std::string& denied : survey->denied) print_error(denied);
   if (!daemon && !history) return kExitUnreadable;
-  return std::ranges::any_of(troubles, &Trouble::urgent) ? kExitFinding : kExitOk;
+  if (std::ranges::any_of(troubles, &Trouble::urgent)) return kExitFinding;
+  return survey->denied.empty() ? kExitOk : kExitUnreadable;
 }
 
 }  // namespace vxs::tools

@@ -8,7 +8,9 @@
 #include <filesystem>
 #include <memory>
 
+#include "daemon/host/config/quota.hh"
 #include "protocol/escape.hh"
+#include "tools/vxs/permission.hh"
 #include "tools/vxs/state_place.hh"
 
 namespace vxs::tools {
@@ -36,9 +38,10 @@ std::vector<StoppedDomain> find_stopped(const std::string& socket, const DaemonS
     if (!uses || uses->empty()) continue;  // it is gone
     StoppedDomain domain{.domid = domid, .name = ask_domain_name(socket, domid), .stopped = {}};
     for (const Resource& resource : uses->front().resources) {
-      if (resource.refused != 0 && resource.name != "outstanding") {
-        domain.stopped.push_back(resource);
-      }
+      // These two quotas reject nothing: one throttles the guest, the other logs a warning.
+      const auto quota = config::quota_from_name(resource.name);
+      if (quota == config::Quota::kOutstanding || quota == config::Quota::kSoftMemory) continue;
+      if (resource.refused != 0) domain.stopped.push_back(resource);
     }
     if (!domain.stopped.empty()) domains.push_back(std::move(domain));
   }
@@ -87,10 +90,18 @@ reader::ReadResult<Survey> make_survey(const CommonOptions& common) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   survey.time_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   survey.daemon = ask_daemon(location->socket);
+  if (!survey.daemon && is_permission_error(survey.daemon.error())) {
+    return reader::unreadable(survey.daemon.error());
+  }
   const DaemonStatus* const daemon = survey.daemon ? &*survey.daemon : nullptr;
   survey.replicator = ask_replicator(location->socket, daemon);
   if (daemon != nullptr) survey.stopped = find_stopped(location->socket, *daemon);
   survey.journal_dir = journal_directory(common, *location, daemon);
+  const std::string crash_file = process::crash_record_path(location->socket);
+  survey.crashes = process::read_crash_record(crash_file).value_or(process::CrashRecord());
+  for (const std::string& path : {location->history_dir, survey.journal_dir, crash_file}) {
+    if (auto denied = read_denied(path)) survey.denied.push_back(*std::move(denied));
+  }
   const auto env = store::make_posix_env();
   survey.history_space = env->space(location->history_dir);
   survey.journal_space = env->space(survey.journal_dir);

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "daemon/host/process/crash_record.hh"
 #include "store/env.hh"
 #include "store/history_reader/error.hh"
 #include "tools/vxs/context.hh"
@@ -40,20 +41,15 @@ struct Survey {
   tl::expected<DaemonStatus, std::string> daemon;  ///< error: why there is no answer
   std::optional<DaemonStatus> replicator;          ///< none runs for this store
   std::vector<StoppedDomain> stopped;              ///< the latest first, at most twenty
+  process::CrashRecord crashes;
   std::string journal_dir;
   store::Space history_space, journal_space;  ///< total 0: not known
+  /// An error message for each file or directory that this user may not read. The survey is
+  /// incomplete if there are any.
+  std::vector<std::string> denied;
 };
 /// Takes as long as a daemon that does not answer is waited for. Errors: kUsage (a bad
-/// configuration file).
+/// configuration file); kUnreadable (no permission to query the daemon, so its state is unknown).
 [[nodiscard]] reader::ReadResult<Survey> make_survey(const CommonOptions& common);
-
-/// Something that an operator has to know.
-struct Trouble {
-  bool urgent = false;  ///< requests are not served, or something is not written
-  std::string what;     ///< a sentence: what is wrong, and whom it concerns
-  std::string advice;   ///< sentences: what to do, or what comes by itself
-};
-/// The worst first.
-[[nodiscard]] std::vector<Trouble> find_troubles(const Survey& survey);
 
 }  // namespace vxs::tools

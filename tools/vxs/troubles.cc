@@ -1,51 +1,169 @@
-// What `vxs status` says first.
+#include "tools/vxs/troubles.hh"
+
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 
 #include "store/history_reader/moment.hh"
 #include "tools/vxs/state_place.hh"
-#include "tools/vxs/survey.hh"
 
 namespace vxs::tools {
 namespace {
 
-constexpr std::int64_t kDayUs = 86'400'000'000;
 constexpr std::uint64_t kMib = 1U << 20U;
+constexpr double kMaxReplicationLagSeconds = 60;
+
+/// An entry of kProblemKinds, selected by name. An unknown name does not compile.
+struct KnownProblem {
+  consteval KnownProblem(const char* name)  // NOLINT(google-explicit-constructor)
+      : kind(*std::ranges::find(kProblemKinds, std::string_view(name), &ProblemKind::name)) {}
+  ProblemKind kind;
+};
+
+std::string whole_seconds(std::int64_t time_us) {
+  return reader::format_local_time(time_us / 1'000'000 * 1'000'000);
+}
+
+std::string count_of(std::uint64_t count, std::string_view noun) {
+  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
+}
+
+std::int64_t status_time(const DaemonStatus& daemon, std::string_view key) {
+  return static_cast<std::int64_t>(told_number(daemon, key));
+}
 
 class TroubleFinder {
  public:
   explicit TroubleFinder(const Survey& survey) : survey_(survey) {}
 
   std::vector<Trouble> find() {
-    if (!survey_.daemon && survey_.daemon.error() == another_daemon_at(survey_.location.socket)) {
-      add_urgent(survey_.daemon.error() + ".",
-                 "The host has a store, but no history is written. To change to vxenstored, with "
-                 "all clients and guests: vxenstored-enable.");
-    } else if (!survey_.daemon) {
-      add_urgent(
-          survey_.daemon.error() + ".",
-          "Whatever asks Xenstore waits or fails until one does; guests go on running. Its log "
-          "says more: journalctl -t xenstored. If none runs: systemctl start xenstored; on Debian: "
-          "systemctl restart xen.");
-    } else {
+    if (!survey_.daemon) check_down(survey_.daemon.error());
+    check_crashes();
+    if (survey_.daemon) {
+      check_host_ring(*survey_.daemon);
+      check_guest_rings(*survey_.daemon);
+      check_missed_events(*survey_.daemon);
+      check_event_floods(*survey_.daemon);
       look_at_journal(*survey_.daemon);
       look_at_history(*survey_.daemon);
       look_at_process(*survey_.daemon);
     }
     look_at_replicator();
     look_at_guests();
-    std::ranges::stable_partition(troubles_, &Trouble::urgent);
+    std::ranges::stable_sort(troubles_, {}, [](const Trouble& each) { return each.kind.severity; });
     return std::move(troubles_);
   }
 
  private:
-  void add(std::string what, std::string advice) {
-    troubles_.push_back({.urgent = false, .what = std::move(what), .advice = std::move(advice)});
+  void add(KnownProblem problem, std::string what, std::string advice, std::int64_t time_us = 0) {
+    troubles_.push_back({.kind = problem.kind,
+                         .what = std::move(what),
+                         .advice = std::move(advice),
+                         .time_us = time_us});
   }
-  void add_urgent(std::string what, std::string advice) {
-    add(std::move(what), std::move(advice));
-    troubles_.back().urgent = true;
+
+  [[nodiscard]] bool is_recent(std::int64_t time_us) const {
+    return time_us > 0 && time_us > survey_.time_us - kRecentUs;
+  }
+
+  void check_down(const std::string& error) {
+    if (error == another_daemon_at(survey_.location.socket)) {
+      add("daemon-down", error + ".",
+          "The host has a store, but no history is written. To change to vxenstored, with "
+          "all clients and guests: vxenstored-enable.");
+    } else {
+      add("daemon-down", error + ".",
+          "Whatever asks Xenstore waits or fails until one does; guests go on running. Its log "
+          "says more: journalctl -t xenstored. If none runs: systemctl start xenstored; on Debian: "
+          "systemctl restart xen.");
+    }
+  }
+
+  void check_crashes() {
+    const process::CrashRecord& crashes = survey_.crashes;
+    if (!is_recent(crashes.last_us)) return;
+    const std::string last = fmt::format("{} ({})", whole_seconds(crashes.last_us), crashes.cause);
+    add("daemon-crashed",
+        crashes.series == 1 ? fmt::format("The daemon crashed at {}.", last)
+                            : fmt::format("The daemon crashed {} times since {}, last at {}.",
+                                          crashes.series, whole_seconds(crashes.first_us), last),
+        fmt::format("{} Find the cause with `journalctl -t xenstored`, and attach the output of "
+                    "`vxs report` to a bug report.",
+                    survey_.daemon ? "It has been restarted."
+                                   : "If the supervisor is running, do not stop it: it holds the "
+                                     "connections and keeps restarting the daemon."),
+        crashes.last_us);
+  }
+
+  void check_host_ring(const DaemonStatus& daemon) {
+    const std::string_view state = told(daemon, "host-ring");
+    if (state.empty() || state == "ok") return;
+    const std::int64_t since_us = status_time(daemon, "host-ring-time-us");
+    add("host-ring-unserved",
+        fmt::format("The ring of dom{} has not been served since {}: {}.",
+                    told_number(daemon, "host-ring-domid"), whole_seconds(since_us),
+                    told(daemon, "host-ring-cause")),
+        fmt::format("Its kernel cannot use Xenstore, so its backends cannot connect devices. {}",
+                    state == "frozen"
+                        ? "The ring stays disabled until the kernel resets it; restarting the "
+                          "daemon does not help. Save the output of `dmesg` and `vxs report`, then "
+                          "reboot the host."
+                        : "The daemon retries every second. Check that xenfs is mounted on "
+                          "/proc/xen, and see `journalctl -t xenstored`."),
+        since_us);
+  }
+
+  void check_guest_rings(const DaemonStatus& daemon) {
+    const std::uint64_t count = told_number(daemon, "unserved-rings");
+    if (count == 0) return;
+    const std::int64_t since_us = status_time(daemon, "unserved-rings-time-us");
+    add("guest-rings-unserved",
+        fmt::format("{} ({}) cannot use Xenstore since {}: {}.", count_of(count, "running guest"),
+                    told(daemon, "unserved-rings-domains"), whole_seconds(since_us),
+                    told(daemon, "unserved-rings-cause")),
+        "The daemon could not attach the ring after a restart, and retries every second. See "
+        "`journalctl -t xenstored`. If the error persists, restart the guest.",
+        since_us);
+  }
+
+  /// The daemon does not count events here that a guest lost by not reading its own ring.
+  void check_missed_events(const DaemonStatus& daemon) {
+    const std::uint64_t count = told_number(daemon, "missed-events");
+    const std::int64_t time_us = status_time(daemon, "missed-events-time-us");
+    if (count == 0 || !is_recent(time_us)) return;
+    const std::string_view watcher = told(daemon, "missed-events-watcher");
+    const std::uint64_t domid = told_number(daemon, "missed-events-domid");
+    std::string advice;
+    if (domid != survey_.location.control_domid && domid != survey_.location.store_domid) {
+      advice = fmt::format(
+          "Domain {0} exceeded its memory quota. Check `vxs quota {0}`, raise `memory` in the "
+          "[quota] section of the configuration, and re-attach devices that did not connect.",
+          domid);
+    } else if (watcher.find("(pid ") != std::string_view::npos) {
+      advice = "The client stopped reading until its event queue was full. Restart that client.";
+    } else {
+      advice =
+          "The kernel stopped reading until its event queue was full. Re-attach devices that did "
+          "not connect.";
+    }
+    add("events-missed",
+        fmt::format("{} could not be delivered, last at {} to {}.", count_of(count, "watch event"),
+                    whole_seconds(time_us), watcher),
+        std::move(advice), time_us);
+  }
+
+  void check_event_floods(const DaemonStatus& daemon) {
+    const std::uint64_t count = told_number(daemon, "event-floods");
+    const std::int64_t time_us = status_time(daemon, "event-flood-time-us");
+    if (count == 0 || !is_recent(time_us)) return;
+    add("event-flood",
+        fmt::format("Domain {} flooded {} with watch events at {} ({} since the daemon started).",
+                    told_number(daemon, "event-flood-domid"), told(daemon, "event-flood-watcher"),
+                    whole_seconds(time_us), count_of(count, "flood")),
+        "Only the events that this guest caused were coalesced. Run `vxs top` to see what it "
+        "writes, and inspect the guest.",
+        time_us);
   }
 
   void look_at_journal(const DaemonStatus& daemon) {
@@ -53,18 +171,22 @@ class TroubleFinder {
     const std::uint64_t budget = told_number(daemon, "journal-budget");
     const store::Space& space = survey_.journal_space;
     if (told(daemon, "journal") == "failing") {
-      add_urgent(
+      add("journal-failing",
           fmt::format("Every write is refused: the journal in {} takes none.", survey_.journal_dir),
           "Reads go on. If its disk is full, make room there; if `vxs fsck` finds damage, the "
           "daemon's log says how to go on.");
-    } else if (space.total != 0 && space.free + bytes < budget) {
-      add(fmt::format("The journal lacks room: the file system of {} has {} MiB free.",
+    }
+    if (space.total != 0 && space.free + bytes < budget) {
+      add("journal-disk-low",
+          fmt::format("The journal lacks room: the file system of {} has {} MiB free.",
                       survey_.journal_dir, space.free / kMib),
           fmt::format("It may grow by {} MiB, and without room every write is refused. Make room "
                       "there.",
                       (budget - bytes) / kMib));
-    } else if (budget != 0 && bytes > budget / 4 * 3) {
-      add(fmt::format("The journal is nearly full: {} of {} MiB. Guests that write much wait.",
+    }
+    if (budget != 0 && bytes > budget / 4 * 3) {
+      add("journal-nearly-full",
+          fmt::format("The journal is nearly full: {} of {} MiB. Guests that write much wait.",
                       bytes / kMib, budget / kMib),
           "It empties when history has caught up. If that lasts: journal-budget-mib in the "
           "configuration.");
@@ -77,28 +199,29 @@ class TroubleFinder {
     const store::Space& space = survey_.history_space;
     const std::uint64_t kept = told_number(daemon, "history-keeps-free");
     if (state == "resting") {
-      add_urgent(
+      add("history-not-written",
           fmt::format("History is not written: the file system of {} is nearly full.", directory),
           fmt::format("The store goes on. Make room there: {} MiB are free, and history "
                       "leaves {} MiB to others (keep-free). Then it goes on by itself.",
                       space.free / kMib, kept / kMib));
     } else if (state == "failing" || state == "cannot be written") {
-      add_urgent(fmt::format("History is not written: {} has an error.", directory),
-                 "The store goes on. The daemon's log names the error: journalctl -t xenstored.");
+      add("history-not-written", fmt::format("History is not written: {} has an error.", directory),
+          "The store goes on. The daemon's log names the error: journalctl -t xenstored.");
     } else if (state.starts_with("ended the daemon")) {
-      add_urgent(
-          "History is not written: the daemon died of it several times.",
+      add("history-not-written", "History is not written: the daemon died of it several times.",
           fmt::format("The store goes on. Please report it, with the daemon's log and {}. It "
                       "is tried again after an orderly stop, or by another version.",
                       directory));
     } else if (state == "ok" && space.total != 0 && space.free < 2 * kept) {
-      add(fmt::format("History will rest soon: the file system of {} has {} MiB free.", directory,
+      add("history-disk-low",
+          fmt::format("History will rest soon: the file system of {} has {} MiB free.", directory,
                       space.free / kMib),
           fmt::format("It leaves {} MiB to others (keep-free). Make room there.", kept / kMib));
     }
     const std::string_view beyond = told(daemon, "history-beyond-share");
     if (!beyond.empty() && beyond != "none") {
-      add(fmt::format("More than their share of the history was written by {}.", beyond),
+      add("history-quota-exceeded",
+          fmt::format("More than their share of the history was written by {}.", beyond),
           "Their values are left out of it. `vxs top` says who writes what; guest-daily-mib in "
           "[history] gives guests more.");
     }
@@ -106,11 +229,12 @@ class TroubleFinder {
 
   void look_at_process(const DaemonStatus& daemon) {
     if (told(daemon, "supervisor") == "none") {
-      add("No supervisor runs: when this daemon ends, everybody is disconnected.",
+      add("unsupervised", "No supervisor runs: when this daemon ends, everybody is disconnected.",
           "Start it by vxenstored.service, or as `vxenstored-supervise -- vxenstored -N …`.");
     }
     if (const auto kept = told_number(daemon, "poison-bundles"); kept != 0) {
-      add(fmt::format("Requests that killed the daemon until it refused them: {}.", kept),
+      add("poison-requests",
+          fmt::format("Requests that killed the daemon until it refused them: {}.", kept),
           fmt::format(
               "Please report them. Each is a file: {} is the newest. Remove what was reported.",
               told(daemon, "poison-newest")));
@@ -122,26 +246,34 @@ class TroubleFinder {
     const std::string_view error = told(*survey_.replicator, "error");
     const std::string_view etcd = told(*survey_.replicator, "etcd");
     if (!error.empty()) {
-      add(fmt::format("Nothing is copied to etcd: {}.", error),
+      add("replication-behind", fmt::format("Nothing is copied to etcd: {}.", error),
           "systemctl status vxenstored-replicate vxenstored-shared");
     } else if (etcd.starts_with("no quorum")) {
-      add_urgent(fmt::format("Nothing is copied to etcd: {}.", etcd),
-                 "Clients of a shared store wait until etcd answers again.");
+      add("replication-no-quorum", fmt::format("Nothing is copied to etcd: {}.", etcd),
+          "Clients of a shared store wait until etcd answers again.");
     } else if (!etcd.empty() && etcd != "ok") {
-      add(fmt::format("Nothing is copied to etcd: {}.", etcd), "It goes on when that is mended.");
+      add("replication-behind", fmt::format("Nothing is copied to etcd: {}.", etcd),
+          "It goes on when that is mended.");
+    } else if (const std::string lag(told(*survey_.replicator, "behind"));
+               std::strtod(lag.c_str(), nullptr) > kMaxReplicationLagSeconds) {
+      add("replication-behind", fmt::format("The copy in etcd is {} behind.", lag),
+          "If this host fails, its latest changes are lost. Check the health of etcd and the "
+          "log of vxenstored-replicate.");
     }
   }
 
-  /// Of the last day only, because what was stopped long ago is no matter for tonight.
   void look_at_guests() {
     for (const StoppedDomain& domain : survey_.stopped) {
       const Resource& latest = *std::ranges::max_element(domain.stopped, {}, &Resource::refused_us);
       const auto last_us = static_cast<std::int64_t>(latest.refused_us);
-      if (last_us < survey_.time_us - kDayUs) continue;
-      add(fmt::format("{} was stopped by its limit of {} ({}), {} times, last at {}.",
+      if (!is_recent(last_us)) continue;
+      add("guest-quota-exceeded",
+          fmt::format("{} was stopped by its limit of {} ({}), {} times, last at {}.",
                       domain.label(), latest.name, latest.limit, latest.refused,
-                      reader::format_local_time(last_us / 1'000'000 * 1'000'000)),
-          fmt::format("`vxs quota {}` says what it uses.", domain.domid));
+                      whole_seconds(last_us)),
+          fmt::format("`vxs quota {}` says what it uses.", domain.domid), last_us);
+      troubles_.back().labels = {
+          {"domid", std::to_string(domain.domid)}, {"name", domain.name}, {"quota", latest.name}};
     }
   }
 
@@ -150,6 +282,11 @@ class TroubleFinder {
 };
 
 }  // namespace
+
+std::string_view to_string(Severity severity) {
+  constexpr std::array<std::string_view, 3> kNames{"critical", "warning", "info"};
+  return kNames.at(static_cast<std::size_t>(severity));
+}
 
 std::vector<Trouble> find_troubles(const Survey& survey) { return TroubleFinder(survey).find(); }
 

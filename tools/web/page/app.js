@@ -20,7 +20,7 @@ const states = {
   wait: ['…', 'Connecting'],
   live: ['live', 'Changes appear here within a second'],
   copy: ['recorded', 'This history was named with --repository. What is added to it appears here'],
-  trouble: ['trouble', 'What is shown may be old'],
+  trouble: ['trouble', 'vxs status reports a critical problem. What is shown may be old'],
   lost: ['no connection', 'Does vxs web still run, and the ssh to it? This page tries again by itself'],
 };
 
@@ -38,7 +38,7 @@ function useComponents(isWanted) {
   return { ...components, Lives };
 }
 
-/// What `vxs status` calls urgent. It is asked once a minute, because a dead daemon sends no change.
+/// The critical problems and warnings of `vxs status`. It is asked once a minute, because a dead daemon sends no change.
 function useTroubles(isWanted) {
   const [troubles, setTroubles] = useState([]);
   useEffect(() => {
@@ -46,7 +46,7 @@ function useTroubles(isWanted) {
     async function look() {
       try {
         if (document.hidden) return;
-        for await (const row of ask('status')) if (row.troubles) setTroubles(row.troubles.filter((each) => each.urgent));
+        for await (const row of ask('status')) if (row.troubles) setTroubles(row.troubles.filter((each) => each.severity !== 'info'));
       } catch {
         // follow() tells of a server that is gone.
       }
@@ -109,14 +109,14 @@ function App() {
   }, [view]);
   const conflicts = useAnswer(isDrawn || route.view === 'conflicts' ? 'conflicts' : null);
   const troubles = useTroubles(state === 'live' && !isCopy());
-  const whileLive = isCopy() ? 'copy' : troubles.length > 0 ? 'trouble' : 'live';
+  const whileLive = isCopy() ? 'copy' : troubles.some((each) => each.urgent) ? 'trouble' : 'live';
   if (state === 'refused') return html`<${Refused} />`;
   const View = components[views[view]];
   const { change, ...fields } = route.fields;
   return html`
     <${Top} view=${view} route=${route} state=${state === 'live' ? whileLive : state} conflicts=${conflicts}
       openHelp=${() => setHelp(true)} />
-    ${troubles.map(({ what, advice }) => html`<p class="note bad" role="alert"><b>${what}</b> ${advice}</p>`)}
+    ${troubles.map(({ urgent, what, advice }) => html`<p class=${urgent ? 'note bad' : 'note'} role=${urgent ? 'alert' : 'note'}><b>${what}</b> ${advice}</p>`)}
     ${conflicts.note && html`<p class="note">${conflicts.note}</p>`}
     <main class=${change ? 'has-change' : ''}>
       ${View ? html`<${View} route=${route} conflicts=${conflicts} />` : html`<${Said} error=${components.error} />`}

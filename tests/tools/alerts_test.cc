@@ -1,0 +1,269 @@
+// `vxs status`, the metrics and the alert rules agree on what counts as a problem.
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+
+#include <cstdlib>
+#include <fstream>
+#include <functional>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <regex>
+#include <set>
+#include <sstream>
+#include <string>
+#include <vector>
+
+#include "tests/support/child_process.hh"
+#include "tests/support/contents.hh"
+#include "tests/support/daemon_ready.hh"
+#include "tests/support/patience.hh"
+#include "tests/support/temp_dir.hh"
+#include "tools/vxs/metrics_text.hh"
+#include "tools/vxs/troubles.hh"
+
+namespace vxs::test {
+namespace {
+
+using testing::HasSubstr;
+using tools::DaemonStatus;
+using tools::Survey;
+
+constexpr std::int64_t kNowUs = 1'700'000'000'000'000;
+constexpr std::int64_t kJustRecentUs = kNowUs - tools::kRecentUs + 1;
+constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentUs;
+
+/// A healthy host, except for `lines` in the daemon's status.
+Survey host_with(DaemonStatus lines, const std::function<void(Survey&)>& change = {}) {
+  // The first occurrence of a key is used.
+  lines.insert(lines.end(), {{"supervisor", "99"},
+                             {"host-ring", "ok"},
+                             {"journal", "ok"},
+                             {"journal-bytes", "100"},
+                             {"journal-budget", "400"},
+                             {"history", "ok"},
+                             {"history-keeps-free", "100"},
+                             {"history-beyond-share", "none"}});
+  Survey survey;
+  survey.time_us = kNowUs;
+  survey.daemon = std::move(lines);
+  survey.history_space = survey.journal_space = {.free = 1000, .total = 2000};
+  if (change) change(survey);
+  return survey;
+}
+
+Survey crashed_at(std::int64_t time_us, bool down = false) {
+  return host_with({}, [&](Survey& survey) {
+    survey.crashes = {
+        .total = 7, .series = 5, .first_us = time_us - 8, .last_us = time_us, .cause = "signal 11"};
+    if (down) survey.daemon = tl::make_unexpected("no reply");
+  });
+}
+
+Survey missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0) {
+  return host_with({{"missed-events", "3"},
+                    {"missed-events-time-us", std::to_string(time_us)},
+                    {"missed-events-watcher", watcher},
+                    {"missed-events-domid", std::to_string(domid)}});
+}
+
+Survey flooded_at(std::int64_t time_us) {
+  return host_with({{"event-floods", "2"},
+                    {"event-flood-time-us", std::to_string(time_us)},
+                    {"event-flood-domid", "9"},
+                    {"event-flood-watcher", "dom4"}});
+}
+
+Survey over_quota_at(std::int64_t time_us) {
+  return host_with({}, [&](Survey& survey) {
+    for (const std::uint64_t domid : {5U, 6U}) {
+      survey.stopped.push_back({.domid = domid,
+                                .name = "web",
+                                .stopped = {{.name = "nodes",
+                                             .refused = 1,
+                                             .refused_us = static_cast<std::uint64_t>(time_us)}}});
+    }
+  });
+}
+
+Survey replicating(DaemonStatus lines) {
+  return host_with({}, [&](Survey& survey) { survey.replicator = lines; });
+}
+
+struct Scenario {
+  std::string name;
+  Survey survey;
+  std::set<std::string> problems{};
+};
+
+std::vector<Scenario> scenarios() {
+  return {
+      {"healthy", host_with({})},
+      {"down",
+       host_with({}, [](Survey& survey) { survey.daemon = tl::make_unexpected("no reply"); }),
+       {"daemon-down"}},
+      {"crash", crashed_at(kJustRecentUs), {"daemon-crashed"}},
+      {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
+      {"old crash", crashed_at(kTooOldUs)},
+      {"many graceful restarts", host_with({{"start", "50"}})},
+      {"frozen host ring", host_with({{"host-ring", "frozen"}}), {"host-ring-unserved"}},
+      {"unattached host ring", host_with({{"host-ring", "unattached"}}), {"host-ring-unserved"}},
+      {"unattached guests", host_with({{"unserved-rings", "2"}}), {"guest-rings-unserved"}},
+      {"missed events", missed_at(kJustRecentUs, "dom0"), {"events-missed"}},
+      {"old missed events", missed_at(kTooOldUs, "dom0")},
+      {"flood", flooded_at(kJustRecentUs), {"event-flood"}},
+      {"old flood", flooded_at(kTooOldUs)},
+      {"guest that does not read",
+       host_with({{"expired-events", "9"}, {"dropped-events", "9"}, {"coalesced-events", "9"}})},
+      {"journal failing", host_with({{"journal", "failing"}}), {"journal-failing"}},
+      {"journal at the threshold", host_with({{"journal-bytes", "300"}})},
+      {"journal nearly full", host_with({{"journal-bytes", "301"}}), {"journal-nearly-full"}},
+      {"journal disk at the threshold", host_with({{"journal-budget", "1100"}})},
+      {"journal disk low", host_with({{"journal-budget", "1101"}}), {"journal-disk-low"}},
+      {"history off", host_with({{"history", "off"}})},
+      {"history suspended", host_with({{"history", "resting"}}), {"history-not-written"}},
+      {"history failing", host_with({{"history", "failing"}}), {"history-not-written"}},
+      {"history crashed",
+       host_with({{"history", "ended the daemon and is off"}}),
+       {"history-not-written"}},
+      {"history disk at the threshold", host_with({{"history-keeps-free", "500"}})},
+      {"history disk low", host_with({{"history-keeps-free", "501"}}), {"history-disk-low"}},
+      {"history quota", host_with({{"history-beyond-share", "dom5"}}), {"history-quota-exceeded"}},
+      {"no supervisor", host_with({{"supervisor", "none"}}), {"unsupervised"}},
+      {"volatile connections", host_with({{"supervisor", "not wanted"}})},
+      {"poison request", host_with({{"poison-bundles", "1"}}), {"poison-requests"}},
+      {"quota", over_quota_at(kJustRecentUs), {"guest-quota-exceeded"}},
+      {"old quota", over_quota_at(kTooOldUs)},
+      {"replication at the threshold", replicating({{"etcd", "ok"}, {"behind", "60.0 s"}})},
+      {"replication lag",
+       replicating({{"etcd", "ok"}, {"behind", "60.1 s"}}),
+       {"replication-behind"}},
+      {"replicator silent", replicating({{"error", "silent"}}), {"replication-behind"}},
+      {"no quorum", replicating({{"etcd", "no quorum"}}), {"replication-no-quorum"}},
+  };
+}
+
+std::string rules_path() {
+  return support::required_env("VXS_SOURCE_DIR") + "/tools/monitoring/alerts.yml";
+}
+
+std::vector<std::smatch> matches(const std::string& text, const std::regex& pattern) {
+  return {std::sregex_iterator(text.begin(), text.end(), pattern), std::sregex_iterator()};
+}
+
+TEST(Alerts, EachProblemHasOneAlertOfItsSeverityAndEachAlertHasAProblem) {
+  const std::string rules = support::contents(rules_path());
+  // A rule of any other form could add a threshold or a time window of its own.
+  const std::regex problem_rule(R"re(- alert: \w+
+ +expr: vxenstored_problem\{problem="([a-z-]+)"\} == 1(?:
+ +for: 1m)?
+ +labels: \{severity: (\w+)\})re");
+  std::multimap<std::string, std::string> alerts, problems;
+  for (const auto& rule : matches(rules, problem_rule)) alerts.emplace(rule[1], rule[2]);
+  for (const auto& kind : tools::kProblemKinds) {
+    problems.emplace(kind.name, tools::to_string(kind.severity));
+  }
+  EXPECT_EQ(alerts, problems);
+  const std::string others = std::regex_replace(rules, problem_rule, "");
+  const auto other_alerts = matches(others, std::regex(R"(\balert: *(\S+))"));
+  ASSERT_EQ(other_alerts.size(), 1U) << others;
+  EXPECT_EQ(other_alerts[0][1], "XenstoreMetricsOld") << "reports a failure of the monitoring";
+}
+
+TEST(Alerts, StatusAndMetricsReportTheSameProblemsInEachScenario) {
+  const std::regex exported_problem(R"re(\nvxenstored_problem\{problem="([a-z-]+)".*\} 1)re");
+  std::set<std::string> covered;
+  for (const Scenario& scenario : scenarios()) {
+    std::set<std::string> reported, exported;
+    for (const auto& trouble : tools::find_troubles(scenario.survey)) {
+      reported.emplace(trouble.kind.name);
+    }
+    const std::string metrics = tools::metrics_text(scenario.survey);
+    for (const auto& sample : matches(metrics, exported_problem)) exported.insert(sample[1]);
+    EXPECT_EQ(reported, scenario.problems) << scenario.name;
+    EXPECT_EQ(exported, scenario.problems) << scenario.name;
+    covered.merge(reported);
+  }
+  EXPECT_EQ(covered.size(), tools::kProblemKinds.size()) << "each problem needs a scenario";
+}
+
+TEST(Alerts, EachProblemIsInTheManual) {
+  const std::string manual =
+      support::contents(support::required_env("VXS_SOURCE_DIR") + "/tools/man/vxs-admin.1");
+  for (const auto& kind : tools::kProblemKinds) {
+    EXPECT_NE(manual.find(fmt::format(".It Li {}\n", kind.name)), std::string::npos) << kind.name;
+  }
+}
+
+/// A `promtool test rules` case: the scenario's metrics make exactly its problems fire.
+nlohmann::json promtool_case(const Scenario& scenario) {
+  using nlohmann::json;
+  json series = json::array();
+  std::istringstream metrics(tools::metrics_text(scenario.survey));
+  for (std::string line; std::getline(metrics, line);) {
+    if (line.starts_with('#')) continue;
+    const std::size_t space = line.rfind(' ');
+    series.push_back(
+        {{"series", line.substr(0, space)}, {"values", line.substr(space + 1) + "x3"}});
+  }
+  std::map<std::string, int> firing;
+  for (const auto& trouble : tools::find_troubles(scenario.survey)) {
+    ++firing[fmt::format(R"({{problem="{}",severity="{}"}})", trouble.kind.name,
+                         tools::to_string(trouble.kind.severity))];
+  }
+  json samples = json::array();
+  for (const auto& [labels, count] : firing) {
+    samples.push_back({{"labels", labels}, {"value", count}});
+  }
+  const json query{{"expr", R"(count by (problem, severity) (ALERTS{alertstate="firing"}))"},
+                   {"eval_time", "1m"},
+                   {"exp_samples", samples}};
+  return {{"name", scenario.name},
+          {"interval", "1m"},
+          {"input_series", series},
+          {"promql_expr_test", json::array({query})}};
+}
+
+TEST(Alerts, PrometheusFiresForExactlyTheProblemsThatStatusReports) {
+  const char* const promtool = std::getenv("VXS_PROMTOOL");
+  if (promtool == nullptr) GTEST_SKIP() << "run by promtool_checks, which provides promtool";
+  nlohmann::json file{{"rule_files", nlohmann::json::array({rules_path()})}};
+  for (const Scenario& scenario : scenarios()) file["tests"].push_back(promtool_case(scenario));
+  const support::TempDir dir;
+  std::ofstream(dir.path() + "/cases.yml") << file.dump(1);
+  support::Command command;
+  command.argv = {promtool, "test", "rules", dir.path() + "/cases.yml"};
+  command.output = dir.path() + "/output";
+  EXPECT_EQ(support::ChildProcess(command).wait(support::kPatience), 0)
+      << support::contents(command.output);
+}
+
+TEST(WatchEventProblems, TheAdviceDependsOnTheWatcher) {
+  const auto problem = [](const Survey& survey) { return tools::find_troubles(survey).at(0); };
+  const auto client = problem(missed_at(kNowUs, "dom0 connection 7 (pid 123 xl)"));
+  EXPECT_TRUE(client.urgent());
+  EXPECT_EQ(client.time_us, kNowUs);
+  EXPECT_THAT(client.what, testing::ContainsRegex("^3 watch events .* 2023-11-1.*pid 123 xl"));
+  EXPECT_THAT(client.advice, HasSubstr("Restart that client"));
+  EXPECT_THAT(problem(missed_at(kNowUs, "dom0 connection 1")).advice, HasSubstr("Re-attach"));
+  EXPECT_THAT(problem(missed_at(kNowUs, "dom4", 4)).advice, HasSubstr("`vxs quota 4`, raise"));
+
+  const auto flood = problem(flooded_at(kNowUs));
+  EXPECT_FALSE(flood.urgent());
+  EXPECT_THAT(flood.what, testing::ContainsRegex("^Domain 9 flooded dom4 .* 2023-11-1"));
+  EXPECT_THAT(flood.advice, HasSubstr("vxs top"));
+}
+
+TEST(WatchEventProblems, AllCountersAreExportedAndMissingOnesAreZero) {
+  const std::string metrics = tools::metrics_text(host_with({{"expired-events", "1"},
+                                                             {"dropped-events", "2"},
+                                                             {"coalesced-events", "3"},
+                                                             {"event-floods", "4"}}));
+  for (const char* sample : {"expired_watch_events_total 1", "dropped_watch_events_total 2",
+                             "coalesced_watch_events_total 3", "watch_event_floods_total 4",
+                             "missed_watch_events_total 0"}) {
+    EXPECT_THAT(metrics, HasSubstr(fmt::format("\nvxenstored_{}\n", sample)));
+  }
+}
+
+}  // namespace
+}  // namespace vxs::test

@@ -1,0 +1,270 @@
+// `vxs status` and `vxs metrics` on a real daemon that crashes or cannot serve a ring.
+#include <gmock/gmock.h>
+
+#include <csignal>
+#include <filesystem>
+#include <fstream>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <string>
+
+#include "daemon/host/process/crash_record.hh"
+#include "tests/support/contents.hh"
+#include "tests/support/daemon_ready.hh"
+#include "tests/support/fake_guest.hh"
+#include "tests/support/fake_machine.hh"
+#include "tests/support/supervised_daemon.hh"
+#include "tests/support/wire_client.hh"
+#include "tests/tools/run_vxs.hh"
+
+namespace vxs::test {
+namespace {
+
+namespace fs = std::filesystem;
+using support::eventually;
+using support::FakeGuest;
+using support::GuestPage;
+using support::zstrings;
+using testing::ContainsRegex;
+using testing::HasSubstr;
+
+TEST(CrashRecordFile, CountsASeriesUntilThereIsAGap) {
+  const support::TempDir dir;
+  const std::string path = dir.path() + "/crashes";
+  std::ofstream(path) << "12 damaged";
+  EXPECT_EQ(process::read_crash_record(path)->total, 0U);
+  constexpr std::int64_t kGap = process::kCrashSeriesGapUs;
+  ASSERT_TRUE(process::record_crash(path, 10, "signal 6"));
+  ASSERT_TRUE(process::record_crash(path, 9 + kGap, "exit status 1"));
+  EXPECT_THAT(*process::read_crash_record(path),
+              testing::FieldsAre(2U, 2U, 10, 9 + kGap, "exit status 1"));
+  ASSERT_TRUE(process::record_crash(path, 9 + 2 * kGap, "signal 9"));
+  EXPECT_THAT(*process::read_crash_record(path),
+              testing::FieldsAre(3U, 1U, 9 + 2 * kGap, 9 + 2 * kGap, "signal 9"));
+}
+
+std::string built_daemon() { return support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored"; }
+
+void live_update(const std::string& socket) {
+  support::WireClient dom0(socket);
+  for (const auto& words :
+       {zstrings({"live-update", "-f", built_daemon()}), zstrings({"live-update", "-s"})}) {
+    ASSERT_STREQ(dom0.call(support::kControl, words).payload.c_str(), "OK");
+  }
+}
+
+TEST(CrashRecordFile, SurvivesAReExecOfTheSupervisor) {
+  const support::TempDir dir;
+  const std::string supervisor = dir.path() + "/vxenstored-supervise";
+  const auto install = [&] {
+    fs::remove(supervisor);
+    fs::copy_file(built_daemon() + "-supervise", supervisor);
+  };
+  install();
+  support::VxenstoredProcess host({.args = {"-w", "update=60"}, .wrapper = {supervisor, "--"}});
+  const std::string pid = std::to_string(host.pid());
+  const auto kill_daemon = [&] {
+    // A new connection is only answered once the supervisor is accepting.
+    (void)support::WireClient(host.socket_path()).call(support::kRead, zstrings({"/"}));
+    const pid_t daemon =
+        std::stoi(support::contents("/proc/" + pid + "/task/" + pid + "/children"));
+    EXPECT_EQ(::kill(daemon, SIGKILL), 0);
+    EXPECT_TRUE(eventually([&] { return ::kill(daemon, 0) != 0; }));
+    (void)support::WireClient(host.socket_path()).call(support::kRead, zstrings({"/"}));
+  };
+  kill_daemon();
+  install();
+  live_update(host.socket_path());
+  EXPECT_TRUE(eventually([&] { return fs::read_symlink("/proc/" + pid + "/exe") == supervisor; }));
+  kill_daemon();
+  const auto record = process::read_crash_record(process::crash_record_path(host.socket_path()));
+  EXPECT_EQ(record->total, 2U);
+  EXPECT_EQ(record->cause, "signal 9, SIGKILL");
+  EXPECT_EQ(host.terminate(), 0);
+}
+
+class Health : public testing::Test {
+ protected:
+  void start(std::vector<std::string> args = {}) {
+    // A sanitizer would turn SIGSEGV into an exit status.
+    const char* const asan = std::getenv("ASAN_OPTIONS");
+    const char* const tsan = std::getenv("TSAN_OPTIONS");
+    host_.emplace(support::VxenstoredOptions{
+        .args = std::move(args),
+        .env = {{"ASAN_OPTIONS", std::string(asan ? asan : "") + ":handle_segv=0"},
+                {"TSAN_OPTIONS", std::string(tsan ? tsan : "") + ":handle_segv=0"}},
+        .machine = machine_.dir()});
+  }
+  [[nodiscard]] Outcome vxs(const std::vector<std::string>& arguments) const {
+    return run_vxs(arguments, {{"XENSTORED_RUNDIR", host_->dir()}, {"XENSTORED_PATH", ""}});
+  }
+  /// The problem of this kind in `vxs status --json`, or null. Also checks the exit status.
+  [[nodiscard]] nlohmann::json problem(const std::string& kind) const {
+    const Outcome run = vxs({"status", "--json"});
+    const auto status = nlohmann::json::parse(run.out);
+    for (const auto& trouble : status.at("troubles")) {
+      if (trouble.at("problem") != kind) continue;
+      EXPECT_NE(run.exit_code, 0) << run.out;
+      EXPECT_TRUE(trouble.at("time").is_string()) << run.out;
+      return trouble;
+    }
+    return {};
+  }
+  [[nodiscard]] std::string what(const std::string& kind) const {
+    const auto found = problem(kind);
+    return found.is_null() ? "" : found.at("what").get<std::string>();
+  }
+  [[nodiscard]] support::WireClient client() const {
+    return support::WireClient(host_->socket_path());
+  }
+  void await_daemon() const {
+    ASSERT_EQ(client().call(support::kRead, zstrings({"/"})).error(), "");
+  }
+  void crash(int signal) const {
+    await_daemon();
+    const pid_t pid = host_->daemon();
+    ASSERT_GT(pid, 0);
+    ASSERT_EQ(::kill(pid, signal), 0);
+    ASSERT_TRUE(eventually([&] { return ::kill(pid, 0) != 0; }));
+    await_daemon();
+  }
+  FakeGuest guest(std::uint32_t domid) {
+    machine_.create_domain(domid);
+    FakeGuest made(machine_.machine(), domid);
+    auto dom0 = client();
+    const std::string home = "/local/domain/" + std::to_string(domid);
+    EXPECT_EQ(dom0.call(support::kMkdir, zstrings({home})).error(), "");
+    EXPECT_EQ(dom0.call(support::kSetPerms, zstrings({home, "n" + std::to_string(domid)})).error(),
+              "");
+    EXPECT_EQ(dom0.call(support::kIntroduce, made.introduction()).error(), "");
+    return made;
+  }
+  static void corrupt_ring(FakeGuest& guest) {
+    guest.page().set(GuestPage::kReqProd, guest.page().get(GuestPage::kReqCons) + 5000);
+    guest.notify();
+    ASSERT_TRUE(guest.becomes(GuestPage::kError, 2));
+  }
+  /// Disk space depends on the test machine, so those warnings are ignored.
+  void expect_healthy() const {
+    const Outcome run = vxs({"status", "--json"});
+    EXPECT_EQ(run.exit_code, 0) << run.out << run.err;
+    const auto status = nlohmann::json::parse(run.out);
+    for (const auto& trouble : status.at("troubles")) {
+      EXPECT_THAT(trouble.at("problem").get<std::string>(), testing::EndsWith("-disk-low"));
+    }
+  }
+
+  support::FakeMachine machine_;
+  std::optional<support::SupervisedDaemon> host_;
+};
+
+TEST_F(Health, CrashesAreReportedWithCountSignalAndTime) {
+  start();
+  expect_healthy();
+  crash(SIGKILL);
+  EXPECT_THAT(what("daemon-crashed"), ContainsRegex("crashed at 2.*SIGKILL"));
+  for (int i = 0; i < 4; ++i) crash(SIGSEGV);
+  EXPECT_THAT(what("daemon-crashed"), ContainsRegex("crashed 5 times since 2.*last at 2.*SIGSEGV"));
+  EXPECT_THAT(vxs({"status"}).out, testing::StartsWith("! The daemon crashed 5 times"));
+  EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_crashes_total 5\n"));
+}
+
+TEST_F(Health, CrashesAreRecordedWithVolatileConnections) {
+  start({"--connections", "volatile"});
+  crash(SIGKILL);
+  EXPECT_THAT(what("daemon-crashed"), HasSubstr("SIGKILL"));
+}
+
+TEST_F(Health, UpdatesAndRestartsAreNotCrashesAndKeepTheRecord) {
+  start({"-w", "update=60"});
+  const auto update_and_restart = [&] {
+    const pid_t before = host_->daemon();
+    live_update(host_->socket_path());
+    ASSERT_NE(host_->daemon(), before);
+    ASSERT_EQ(host_->terminate(), 0);
+    host_->restart();  // also a new supervisor
+  };
+  update_and_restart();
+  expect_healthy();
+  crash(SIGKILL);
+  update_and_restart();
+  EXPECT_THAT(what("daemon-crashed"), HasSubstr("crashed at"));
+  crash(SIGKILL);
+  EXPECT_THAT(what("daemon-crashed"), HasSubstr("crashed 2 times"));
+}
+
+TEST_F(Health, ACrashLoopIsReportedWhileTheDaemonIsDown) {
+  start();
+  // Without a journal directory, each start fails.
+  ASSERT_EQ(::kill(host_->daemon(), SIGSTOP), 0);
+  fs::rename(host_->journal_dir(), host_->journal_dir() + ".moved");
+  std::ofstream(host_->journal_dir()) << "not a directory";
+  host_->kill_daemon();
+  const std::string record = process::crash_record_path(host_->socket_path());
+  ASSERT_TRUE(eventually([&] { return process::read_crash_record(record)->total >= 3; }));
+  const Outcome run = vxs({"status", "--json"});
+  EXPECT_NE(run.exit_code, 0);
+  EXPECT_THAT(run.out, HasSubstr("daemon-down"));
+  EXPECT_THAT(run.out, ContainsRegex("crashed [0-9]+ times .*exit status 1.*do not stop it"));
+}
+
+TEST_F(Health, AFrozenHostRingIsReportedUntilItIsReset) {
+  start();
+  FakeGuest kernel(machine_.machine(), 0);
+  corrupt_ring(kernel);
+  EXPECT_THAT(what("host-ring-unserved"), ContainsRegex("dom0 .* since 2.*request indices"));
+  EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_host_ring_up 0\n"));
+  ASSERT_EQ(host_->terminate(), 0);
+  host_->restart();
+  EXPECT_THAT(what("host-ring-unserved"), HasSubstr("protocol violation"));
+  kernel.page().set(GuestPage::kConnection, 1);
+  kernel.notify();
+  ASSERT_TRUE(kernel.becomes(GuestPage::kConnection, 0));
+  expect_healthy();
+  EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_host_ring_up 1\n"));
+}
+
+TEST_F(Health, AHostRingThatCannotBeAttachedIsReported) {
+  start({"--event", "999"});
+  EXPECT_THAT(what("host-ring-unserved"),
+              ContainsRegex("dom0 .* since 2.*cannot bind event channel 999"));
+}
+
+TEST_F(Health, GuestRingsThatCannotBeAttachedAreReportedUntilTheyAreOrTheGuestIsGone) {
+  start();
+  for (const std::uint32_t domid : {3U, 7U}) {
+    (void)guest(domid);
+    ASSERT_TRUE(machine_.machine().set_granted(domid, false));
+  }
+  ASSERT_EQ(host_->terminate(), 0);
+  host_->restart();
+  EXPECT_THAT(what("guest-rings-unserved"),
+              ContainsRegex("^2 running guests .dom3 dom7. .* since 2.*cannot map"));
+  EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_unserved_guest_rings 2\n"));
+  ASSERT_TRUE(machine_.machine().set_granted(3, true));
+  machine_.destroy(7);
+  EXPECT_TRUE(eventually([&] { return what("guest-rings-unserved").empty(); }));
+  expect_healthy();
+}
+
+TEST_F(Health, GuestsThatBreakOrIgnoreTheirOwnRingsAreNotAHostProblem) {
+  start({"-w", "watch-event=1", "--quota-soft", "memory=1000"});
+  FakeGuest broken = guest(3);
+  corrupt_ring(broken);
+
+  FakeGuest deaf = guest(4);
+  ASSERT_EQ(deaf.call(support::kWatch, zstrings({"/local/domain/4", "token"})).error(), "");
+  auto dom0 = client();
+  for (int i = 0; i < 100; ++i) {
+    const std::string path = "/local/domain/4/" + std::to_string(i);
+    ASSERT_EQ(dom0.call(support::kWrite, zstrings({path})).error(), "");
+  }
+  ASSERT_TRUE(eventually([&] {
+    const std::string status = dom0.call(support::kControl, zstrings({"vxs-status"})).payload;
+    return status.find("\nexpired-events: 0\n") == std::string::npos;
+  }));
+  expect_healthy();
+}
+
+}  // namespace
+}  // namespace vxs::test
