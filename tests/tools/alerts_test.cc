@@ -55,7 +55,7 @@ Survey crashed_at(std::int64_t time_us, bool down = false) {
   return host_with({}, [&](Survey& survey) {
     survey.crashes = {
         .total = 7, .series = 5, .first_us = time_us - 8, .last_us = time_us, .cause = "signal 11"};
-    if (down) survey.daemon = tl::make_unexpected("no reply");
+    if (down) survey.daemon = tl::make_unexpected(std::string("no reply"));
   });
 }
 
@@ -99,7 +99,9 @@ std::vector<Scenario> scenarios() {
   return {
       {"healthy", host_with({})},
       {"down",
-       host_with({}, [](Survey& survey) { survey.daemon = tl::make_unexpected("no reply"); }),
+       host_with(
+           {},
+           [](Survey& survey) { survey.daemon = tl::make_unexpected(std::string("no reply")); }),
        {"daemon-down"}},
       {"crash", crashed_at(kJustRecentUs), {"daemon-crashed"}},
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},

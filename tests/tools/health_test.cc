@@ -264,6 +264,17 @@ TEST_F(Health, GuestsThatBreakOrIgnoreTheirOwnRingsAreNotAHostProblem) {
     return status.find("\nexpired-events: 0\n") == std::string::npos;
   }));
   expect_healthy();
+
+  // Its ring is full, so the replies stay queued until the `outstanding` quota throttles it.
+  support::Frame request;
+  request.type = support::kRead;
+  request.payload = zstrings({"0"});
+  for (int i = 0; i < 30; ++i) deaf.send(request);
+  ASSERT_TRUE(eventually([&] {
+    const std::string usage = dom0.call(support::kControl, zstrings({"vxs-quota", "4"})).payload;
+    return usage.find("\npaused outstanding") != std::string::npos;
+  }));
+  expect_healthy();
 }
 
 }  // namespace

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import http from 'node:http';
 import net from 'node:net';
 import { after, before, test } from 'node:test';
@@ -217,6 +217,16 @@ test('a guest with hundreds of devices does not blank the page', async () => {
   assert.ok((await other.locator('.lane.device').count()) > 0);
   assert.deepEqual(other.faults, []);
   await other.context().close();
+});
+
+test('the page reports a recent crash with advice', async () => {
+  const record = `${daemon.environment.XENSTORED_PATH}.crashes`;
+  const nowUs = Date.now() * 1000;
+  await writeFile(record, `5 5 ${nowUs} ${nowUs} signal 11, SIGSEGV\n`);
+  const other = await openPage(browser, server);
+  await other.locator('[role=alert]', { hasText: /crashed 5 times.*SIGSEGV.*journalctl/ }).waitFor();
+  await other.context().close();
+  await rm(record);
 });
 
 test('without a daemon the page says what to do, and not that it is live', async () => {
