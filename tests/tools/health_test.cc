@@ -247,6 +247,19 @@ TEST_F(Health, GuestRingsThatCannotBeAttachedAreReportedUntilTheyAreOrTheGuestIs
   expect_healthy();
 }
 
+TEST_F(Health, ReportsADom0ClientThatReachedItsQueueLimit) {
+  start();
+  auto stopped = client();
+  ASSERT_EQ(stopped.call(support::kWatch, zstrings({"/busy", std::string(4000, 't')})).error(), "");
+  auto dom0 = client();
+  for (int i = 0; i < 4500; ++i) {
+    const std::string path = "/busy/" + std::to_string(i / 100) + "/" + std::to_string(i);
+    ASSERT_EQ(dom0.call(support::kWrite, zstrings({path})).error(), "");
+  }
+  EXPECT_THAT(problem("events-missed").dump(), HasSubstr("pid " + std::to_string(::getpid())));
+  EXPECT_THAT(stopped.drain(), testing::Contains(testing::Field(&support::Event::path, "/busy")));
+}
+
 TEST_F(Health, GuestsThatBreakOrIgnoreTheirOwnRingsAreNotAHostProblem) {
   start({"-w", "watch-event=1", "--quota-soft", "memory=1000"});
   FakeGuest broken = guest(3);
