@@ -51,8 +51,8 @@ make_disk() {
 }
 disk_holds() { dd if="$1" bs=512 skip=8 count=1 2>/dev/null | grep -q "^$2"; }
 
-# create NAME [DISK_IMAGE]: starts a guest and waits until its own tests are over.
-create() {
+# configure NAME [DISK_IMAGE]: writes the guest's xl configuration to /tmp/NAME.cfg.
+configure() {
   {
     echo "name = '$1'"
     echo "type = 'pv'"
@@ -64,6 +64,11 @@ create() {
     echo "on_crash = 'destroy'"
     [ $# -lt 2 ] || echo "disk = [ 'file:$2,xvda,w' ]"
   } >"/tmp/$1.cfg"
+}
+
+# create NAME [DISK_IMAGE]: starts a guest and waits until its own tests are over.
+create() {
+  configure "$@"
   rm -f "$(console "$1")"
   xl create "/tmp/$1.cfg" || return
   pause=2 within 150 console_says "$1" '^guest ready' || {

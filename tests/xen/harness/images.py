@@ -36,7 +36,7 @@ def base(tree):
     archive.add(tree.file("/bin/busybox"), "/usr/bin/busybox", 0o755)
     for tool in TOOLS:
         archive.add(tree.file(tool), tool, 0o755)
-    add_compiled(archive, "vchan", "xenvchan")
+    add_compiled(archive, "guest/vchan.c", "xenvchan")
     return archive
 
 
@@ -55,21 +55,23 @@ def add_modules(archive, tree, role, names):
         archive.data(f"/vxs/modules/{number:02}-{name}.ko", tree.module(role, name))
 
 
-def add_compiled(archive, name, library):
-    """guest/NAME.c as the program /vxs/NAME."""
+def add_compiled(archive, source, *libraries):
+    """Compiles DIRECTORY/NAME.c and adds it as the program /vxs/NAME."""
+    name = Path(source).stem
     with tempfile.TemporaryDirectory(prefix="vxs-xen-") as scratch:
         program = Path(scratch) / name
         command = ["cc", "-O1", "-Wall", "-Wextra", "-o", str(program)]
-        command += [str(HERE / f"guest/{name}.c"), f"-l{library}"]
+        command += [str(HERE / source), *(f"-l{library}" for library in libraries)]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode != 0:
-            raise SetupError(f"guest/{name}.c does not compile (libxen-dev?):\n{done.stderr}")
+            raise SetupError(f"{source} does not compile (libxen-dev?):\n{done.stderr}")
         archive.add(program, f"/vxs/{name}", 0o755)
 
 
 def guest(tree):
     archive = base(tree)
-    add_compiled(archive, "probe", "xenstore")
+    add_compiled(archive, "guest/probe.c", "xenstore")
+    add_compiled(archive, "guest/flood.c", "xenstore")
     archive.library("libgcc_s.so.1")  # opened by name when libxenstore ends its thread
     archive.add(HERE / "guest/answer", "/vxs/answer", 0o755)
     archive.add(HERE / "guest/init", "/init", 0o755)
@@ -87,6 +89,7 @@ def dom0(tree, boot, guest_image, daemon, scenarios):
         archive.link(f"/usr/sbin/{program}", path)
     for path in DOM0_FROM_HOST:
         archive.add(path, path, 0o755)
+    add_compiled(archive, "dom0/domain.c", "xenctrl", "xenstore")
     archive.library("libgcc_s.so.1")  # opened by name when xl cancels a thread
     add_modules(archive, tree, "dom0", DOM0_MODULES)
     archive.add_tree(tree.file("/etc/xen"), "/etc/xen")
@@ -98,6 +101,7 @@ def dom0(tree, boot, guest_image, daemon, scenarios):
     archive.add(boot["guest"], "/vxs/guest/kernel", 0o644)
     archive.add(guest_image, "/vxs/guest/initramfs", 0o644)
     archive.add(HERE / "dom0/init", "/init", 0o755)
+    archive.add(HERE / "dom0/hotplug", "/vxs/hotplug", 0o755)
     for script in ("system.sh", "toolstack.sh", "report.sh"):
         archive.add(HERE / "dom0" / script, f"/vxs/{script}", 0o644)
     for scenario in scenarios:

@@ -7,7 +7,8 @@
     @vxs-text NAME LINE          a file, line by line
 
 TIME is dom0's uptime in seconds. A scenario passes if it began and ended and each check that its
-script declares in "# checks:" lines was reported once, as ok, and nothing else was.
+script declares in "# checks:" lines was reported once, as ok, and nothing else was. A line
+"# checks with DAEMON:" declares checks that the script runs only with that daemon (vxs, c, ocaml).
 """
 
 import re
@@ -28,8 +29,9 @@ class Scenario:
     checks: tuple
 
     @classmethod
-    def load(cls, script):
-        promised = re.findall(r"^# checks: (.*)$", script.read_text("utf-8"), re.MULTILINE)
+    def load(cls, script, daemon="vxs"):
+        declaration = rf"^# checks(?: with {daemon})?: (.*)$"
+        promised = re.findall(declaration, script.read_text("utf-8"), re.MULTILINE)
         return cls(script.stem, script, tuple(" ".join(promised).split()))
 
 
