@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The judge, the comparison of listings and the archive, without an emulator."""
 
+import runpy
 import sys
 import tempfile
 import unittest
@@ -108,6 +109,20 @@ class Scenarios(unittest.TestCase):
             for line in script.read_text("utf-8").splitlines():
                 if line.startswith("check "):
                     self.assertIn(line.split()[1], scenario.checks, script)
+
+    def test_checks_declared_for_one_daemon_are_expected_only_with_that_daemon(self):
+        with tempfile.NamedTemporaryFile("w", suffix=".sh") as file:
+            file.write("# checks: first\n# checks with vxs: restart\n# checks: last\n")
+            file.flush()
+            script = Path(file.name)
+            self.assertEqual(markers.Scenario.load(script, "vxs").checks, ("first", "restart", "last"))
+            self.assertEqual(markers.Scenario.load(script, "c").checks, ("first", "last"))
+
+    def test_the_full_list_has_every_scenario_and_the_ci_list_follows_its_order(self):
+        run = runpy.run_path(str(HERE / "run"))
+        scripts = [script.stem for script in (HERE / "dom0/scenarios").glob("*.sh")]
+        self.assertCountEqual(["dom0", *run["FULL"]], scripts)
+        self.assertEqual(run["CI"], [name for name in run["FULL"] if name in run["CI"]])
 
     def test_the_guests_probe_reports_what_the_guest_scenario_declares(self):
         probe = (HERE / "guest/probe.c").read_text("utf-8")
