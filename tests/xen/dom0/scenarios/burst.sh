@@ -76,6 +76,7 @@ states() {
   xs read $paths
 }
 all_connected() { states >/tmp/states 2>/dev/null && [ "$(sort -u /tmp/states)" = 4 ]; }
+wait_until_connected() { pause=3 within 90 all_connected; }
 
 check flooding-guest ensure alpha /tmp/alpha.img || exit
 check guest ensure beta /tmp/beta.img || exit
@@ -93,13 +94,13 @@ check watching start_watchers
 # With the default weight the flooding guest hardly runs while dom0 is busy.
 xl sched-credit2 -d "$flooder" -w 4096
 check attached attach_all
+xl sched-credit2 -d "$flooder" -w 256
 echo "the flooding guest committed $commits transactions during the attachments"
 # The counter is written after the commit, so only a second increment proves a commit in the interval.
 check flood-overlapped [ "$commits" -ge 2 ]
-check all-connected within 90 all_connected || xs ls -f / | grep "/$id/.*/state = "
+check all-connected wait_until_connected || xs ls -f / | grep "/$id/.*/state = "
 check no-event-lost same_events
 # shellcheck disable=SC2086
 kill $watchers
 xs rm "$backends/end"
 check flood-stopped stop_flood || tail -n 5 "$(console alpha)"
-xl sched-credit2 -d "$flooder" -w 256
