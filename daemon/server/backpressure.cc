@@ -176,6 +176,15 @@ void Backpressure::too_long(Connection& watcher) {
                    watcher.describe(), protocol::kMaxPayload));
 }
 
+void Backpressure::out_of_memory(Connection& watcher) {
+  watcher.outbox.count_dropped();
+  ++losses_.dropped;
+  warn(Warning::kNoMemory,
+       fmt::format("dropped a watch event for {}: no memory or connection slot to store it",
+                   watcher.describe()));
+  record(losses_.missed, 1, watcher.caller().domid, watcher);
+}
+
 // --- throttling --------------------------------------------------------------------
 
 // Guests' events do not count, or a flood could make dom0 wait.

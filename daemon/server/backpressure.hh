@@ -27,7 +27,7 @@ namespace vxs::daemon {
 /// Events that were not delivered as fired, since the process started. For `CONTROL vxs-status`.
 struct EventLosses {
   std::uint64_t expired = 0;    ///< left unread by a guest (D15)
-  std::uint64_t dropped = 0;    ///< too long (B9), or over the watcher's memory limit (D16)
+  std::uint64_t dropped = 0;    ///< too long (B9), over the watcher's limit (D16), or no memory
   std::uint64_t coalesced = 0;  ///< replaced by an event for an ancestor
 
   /// A kind of loss that needs the administrator's attention, and its latest occurrence.
@@ -37,8 +37,8 @@ struct EventLosses {
     DomId domid = 0;
     std::string watcher;  ///< Connection::describe()
   };
-  /// Events lost at the memory limit of a dom0 client, or of a guest that does read its ring.
-  /// `domid` is the watcher's.
+  /// Events lost at the memory limit of a dom0 client, or of a guest that does read its ring, or
+  /// because the host is out of memory. `domid` is the watcher's.
   Incident missed;
   /// How often guest `domid` flooded another domain's watcher.
   Incident floods;
@@ -61,6 +61,8 @@ class Backpressure {
   void dropped(Connection& watcher);
   /// Counts and logs an event that does not fit into a message (B9).
   void too_long(Connection& watcher);
+  /// Counts and logs an event that is within all limits, but that the outbox could not store.
+  void out_of_memory(Connection& watcher);
   /// Call this after queueing an event. Throttles the client whose request fired it, if necessary.
   /// `writer` is that client, or nullptr. `request` is set if the writer is a guest.
   void queued(Connection& watcher, Connection* writer, const Cause& request);
@@ -95,7 +97,7 @@ class Backpressure {
     std::uint64_t dropped_at = 0;  ///< the outbox's position at the first of them
   };
   /// Each kind of log line is written at most once in ten seconds.
-  enum class Warning : std::uint8_t { kFlood, kQuota, kQueueLimit, kExpired, kTooLong };
+  enum class Warning : std::uint8_t { kFlood, kQuota, kQueueLimit, kExpired, kTooLong, kNoMemory };
 
   /// Finds or creates the watcher's Backlog, and updates its progress.
   [[nodiscard]] Backlog& backlog_of(Connection& watcher);

@@ -76,7 +76,9 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
                                  payload, required, requester_ == &connection ? cause_ : Cause{});
   mark_waiting(connection, required);
   mark_dirty(connection);
-  if (connection.outbox.overflowed()) overflow(connection);
+  // A socket client can connect again. A kernel cannot, so its ring waits for memory instead.
+  const bool reply_lost = connection.outbox.has_deferred_reply() && !connection.peer().ring;
+  if (reply_lost || connection.outbox.overflowed()) overflow(connection);
 }
 
 void Delivery::complete(Connection& connection, const Header& request, const Reply& reply) {

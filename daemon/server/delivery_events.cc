@@ -35,14 +35,14 @@ void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::s
     if (!outbox.merge_event(path, watch.token, options)) backpressure_.dropped(watcher);
     return;
   }
+  const std::uint64_t merged = outbox.event_counts().merged;
   if (outbox.append_event(path, watch.token, options)) {
     ++events_;
     backpressure_.queued(watcher, requester_, cause_);
     mark_waiting(watcher, options.required);
     mark_dirty(watcher);
-  } else if (outbox.overflowed()) {
-    overflow(watcher);
-    mark_dirty(watcher);
+  } else if (outbox.event_counts().merged == merged) {
+    backpressure_.out_of_memory(watcher);
   }
 }
 

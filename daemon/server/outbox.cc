@@ -163,23 +163,30 @@ void Outbox::mark(Seq required) {
   marks_.push_back(Mark{.begin = end_, .required = required});
 }
 
-bool Outbox::append(const protocol::Header& header, std::string_view payload) {
+bool Outbox::append(const protocol::Header& header, std::string_view payload, Seq required) {
   const auto encoded = protocol::encode_header(header);
-  if (bytes_->append({encoded.data(), encoded.size()}, payload)) {
-    end_ += encoded.size() + payload.size();
-  } else {
-    overflowed_ = true;
-  }
-  return !overflowed_;
+  if (!bytes_->append({encoded.data(), encoded.size()}, payload)) return false;
+  mark(required);
+  end_ += encoded.size() + payload.size();
+  return true;
 }
 
 void Outbox::append_reply(const protocol::Header& header, std::string_view payload, Seq required,
                           Cause cause) {
   if (bytes_ == nullptr) return;
-  mark(required);
-  if (!append(header, payload)) return;
+  if (!append(header, payload, required)) {
+    deferred_ = std::make_unique<DeferredReply>(DeferredReply{
+        .header = header, .payload = std::string(payload), .cause = std::move(cause)});
+    return;
+  }
   if (!account_ && !cause) return;
   track({.end = end_, .size = message_size(payload), .cause = std::move(cause)});
+}
+
+void Outbox::retry_reply() {
+  const auto reply = std::move(deferred_);
+  append_reply(reply->header, reply->payload, 0, std::move(reply->cause));
+  end_response();
 }
 
 // An event whose record is durable must not merge into one that waits for the journal. A crash
@@ -202,8 +209,7 @@ bool Outbox::append_event(std::string_view path, std::string_view token,
                           const EventOptions& options) {
   if (bytes_ == nullptr || merge_event(path, token, options)) return false;
   std::string payload = event_payload(path, token);
-  mark(options.required);
-  if (!append(event_header(payload.size()), payload)) return false;
+  if (!append(event_header(payload.size()), payload, options.required)) return false;
   Message message{.end = end_,
                   .size = message_size(payload),
                   .event = true,
@@ -357,6 +363,7 @@ void Outbox::clear() noexcept {
   messages_.clear();
   holds_.clear();
   marks_.clear();
+  deferred_.reset();
   overflowed_ = false;
   response_end_ = 0;
   frame_ = sent_;

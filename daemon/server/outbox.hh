@@ -64,9 +64,13 @@ class Outbox {
 
   // --- appending ---------------------------------------------------------------
   /// Appends a reply, regardless of quotas. It may be sent once record `required` is durable (0:
-  /// immediately). `cause` is the guest's request, which stays outstanding until then (G5).
+  /// immediately). `cause` is the guest's request, which stays outstanding until then (G5). If the
+  /// stream has no memory for the reply, it is kept for retry_reply().
   void append_reply(const protocol::Header& header, std::string_view payload, Seq required,
                     Cause cause = {});
+  [[nodiscard]] bool has_deferred_reply() const noexcept { return deferred_ != nullptr; }
+  /// Tries again to append the deferred reply. REQUIRES: there is one, and its record is durable.
+  void retry_reply();
 
   struct EventOptions {
     /// Whether the event may be merged (D14) or coalesced. False for "@" events.
@@ -142,15 +146,17 @@ class Outbox {
   }
   [[nodiscard]] std::uint64_t end() const noexcept { return end_; }
   /// Whether all output up to the last end_response() may be sent.
-  [[nodiscard]] bool response_sendable() const noexcept { return may_leave() >= response_end_; }
+  [[nodiscard]] bool response_sendable() const noexcept {
+    return !deferred_ && may_leave() >= response_end_;
+  }
 
   // --- state ---------------------------------------------------------------------
   /// Whether any output waits for the journal.
   [[nodiscard]] bool gated() const noexcept { return !marks_.empty(); }
   [[nodiscard]] bool empty() const noexcept { return sent_ == end_; }
   [[nodiscard]] std::size_t unsent() const noexcept { return end_ - sent_; }
-  /// A message could not be stored for lack of memory. The connection must be closed, or begin a
-  /// new session with clear().
+  /// clear() failed for lack of memory, so stale output remains. The connection must be closed, or
+  /// cleared again.
   [[nodiscard]] bool overflowed() const noexcept { return overflowed_; }
   [[nodiscard]] std::size_t unsent_events() const noexcept { return events_; }
   /// Includes the 16-byte headers, as all byte counts here do.
@@ -170,7 +176,7 @@ class Outbox {
     std::uint64_t dropped = 0;    ///< expired, too long, or over the memory limit (D15, B9, D16)
   };
   [[nodiscard]] const EventCounts& event_counts() const noexcept { return counts_; }
-  /// Counts an event that was dropped before it reached append_event().
+  /// Counts an event that was dropped instead of being appended.
   void count_dropped() noexcept { ++counts_.dropped; }
 
  private:
@@ -183,6 +189,11 @@ class Outbox {
     std::uint64_t end;
     std::int64_t since_us;
     Cause request;
+  };
+  struct DeferredReply {
+    protocol::Header header;
+    std::string payload;
+    Cause cause;
   };
   /// The properties of an event that change when another one is merged into it.
   struct Firing {
@@ -222,7 +233,8 @@ class Outbox {
     std::size_t path_size;
   };
 
-  [[nodiscard]] bool append(const protocol::Header& header, std::string_view payload);
+  /// Returns false, with nothing changed, if there is no memory.
+  [[nodiscard]] bool append(const protocol::Header& header, std::string_view payload, Seq required);
   void mark(Seq required);
   [[nodiscard]] bool may_merge(const EventOptions& options) const noexcept;
   [[nodiscard]] std::string_view payload_of(const Message& message) const noexcept;
@@ -248,6 +260,7 @@ class Outbox {
   std::uint64_t frame_ = 0;
   std::uint64_t response_end_ = 0;
   bool overflowed_ = false;
+  std::unique_ptr<DeferredReply> deferred_;
   std::deque<Mark> marks_;
   std::deque<Message> messages_;
   std::list<Hold> holds_;

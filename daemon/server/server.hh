@@ -167,7 +167,7 @@ class Server {
   void answer_carried_out(Connection& connection, const protocol::Header& header,
                           std::string_view payload, const store::CarriedOut& done);
   /// The daemon died `deaths` times in a row while it carried out this request: answers EIO and
-  /// ends the connection.
+  /// ends the connection, unless it is the ring of the control domain or the store domain.
   void refuse_poison(Connection& connection, const protocol::Header& header,
                      std::string_view payload, unsigned deaths = 2);
   /// The client is gone: records the end of its watches. Call remove_connection() next.

@@ -64,14 +64,22 @@ void Server::answer_carried_out(Connection& connection, const Header& header,
 void Server::refuse_poison(Connection& connection, const Header& header, std::string_view payload,
                            unsigned deaths) {
   ++connection.ordinal;
+  // All users of a host kernel share its ring, and the kernel never reconnects.
+  const bool stays_open =
+      connection.peer().ring && domains_.served_always(connection.caller().domid);
   observer_.error(fmt::format(
-      "refusing request {} of {} with EIO and ending the connection: the daemon died {} "
+      "refusing request {} of {} with EIO{}: the daemon died {} "
       "times in a row while it carried it out (type {}, {} bytes)",
-      connection.ordinal, connection.describe(), deaths, header.type, payload.size()));
+      connection.ordinal, connection.describe(), stays_open ? "" : " and ending the connection",
+      deaths, header.type, payload.size()));
   // After more deaths the request is not saved, because saving it may be what kills the daemon.
   if (deaths <= 2) observer_.poison(connection, header, payload);
+  // The client regards its transaction as ended, whatever the reply.
+  if (static_cast<MessageType>(header.type) == MessageType::kTransactionEnd) {
+    drop_branch(connection, header.tx_id);
+  }
   delivery_.send_reply(connection, header, reply_error(Error::kIo));
-  connection.close();
+  if (!stays_open) connection.close();
 }
 
 void Server::session_closed(Connection& connection) {

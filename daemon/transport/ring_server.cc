@@ -325,7 +325,8 @@ bool RingServer::unfinished() const {
   return std::any_of(rings_.begin(), rings_.end(), [](const auto& one) {
     const Ring& ring = *one.second;
     if (ring.connection == nullptr || ring.connection->is_frozen()) return false;
-    return ring.mid_request() || ring.mid_reply() || !ring.connection->outbox.empty();
+    const Outbox& outbox = ring.connection->outbox;
+    return ring.mid_request() || ring.mid_reply() || !outbox.empty() || outbox.has_deferred_reply();
   });
 }
 
@@ -397,7 +398,8 @@ void RingServer::write(Ring& ring) {
     freeze(ring, {RingError::kIndex, "its reply indices are impossible"});
   } else if (output == RingOutput::kMore) {
     queue(ring);
-  } else if (connection.is_closing() && connection.outbox.empty()) {
+  } else if (connection.is_closing() && connection.outbox.empty() &&
+             !connection.outbox.has_deferred_reply()) {
     freeze(ring, {RingError::kProtocol, "it cannot go on"});
   }
 }
@@ -406,7 +408,8 @@ void RingServer::finish_turn(Ring& ring) {
   const bool wants_turn = may_reconnect(ring) || (may_read(ring) && ring.has_input());
   if (wants_turn) queue(ring);
   const bool unannounced = (may_read(ring) && ring.half_read()) || ring.short_of_room();
-  if (unannounced && !ring.queued && !ring.connection->is_frozen()) expect(ring);
+  const bool needs_poll = unannounced || ring.connection->outbox.has_deferred_reply();
+  if (needs_poll && !ring.queued && !ring.connection->is_frozen()) expect(ring);
   if (ring.queued || !ring.masked) return;
   VXS_CRASH_POINT("event-served");
   ring.masked = false;

@@ -192,7 +192,8 @@ class RingServer final : public Rings {
   /// as much, so that it cannot save up time.
   std::int64_t least_used_us_ = 0;
   /// Rings to look at again soon, each with the time for it, because Linux does not always signal
-  /// that it wrote the rest of a request or made room for a reply.
+  /// that it wrote the rest of a request or made room for a reply. Also rings whose reply waits for
+  /// memory.
   std::set<std::pair<std::int64_t, Ring*>> expected_;
   Interest hurry_;                           ///< set while expected_ is not empty
   std::optional<std::int64_t> hurry_at_us_;  ///< when hurry_ fires

@@ -121,9 +121,11 @@ void Session::answer_carried_out(Server& server,
 
 void Session::publish(Server& server) {
   Connection& connection = *connection_;
-  const std::uint64_t may_leave = connection.outbox.may_leave();
   // The usual case on the way to send(): handle() has published everything.
-  if (settled_ && slot_.output().published_end() == may_leave) return;
+  if (settled_ && slot_.output().published_end() == connection.outbox.may_leave()) return;
+  if (connection.outbox.has_deferred_reply() && !connection.pending) {
+    connection.outbox.retry_reply();
+  }
   if (held_ && !waits(connection)) {
     held_ = false;
     connection.outbox.end_response();
@@ -140,7 +142,7 @@ void Session::publish(Server& server) {
     slot_.set_next_tx(connection.next_tx);
   }
   progress.out_begin = connection.outbox.frame_begin();
-  progress.out_end = may_leave;
+  progress.out_end = connection.outbox.may_leave();
   slot_.publish(progress);
   if (answered && connection.log != nullptr) log_.compact(server.head().perm_table());
   settled_ = answered;

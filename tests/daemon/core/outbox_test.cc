@@ -152,8 +152,9 @@ TEST(Outbox, Bug_A18_A20_WhatBeginsAnewHasRoomAgain) {
   test::AttachedOutbox outbox;
   reply(outbox, std::string(SessionArea::Options().output_limit, 'x'), 0, 0);
   reply(outbox, "incomplete without it", 0, 0);
-  EXPECT_TRUE(outbox.overflowed());
+  EXPECT_TRUE(outbox.has_deferred_reply());
   outbox.clear();
+  EXPECT_FALSE(outbox.has_deferred_reply());
   EXPECT_FALSE(outbox.overflowed());
   reply(outbox, "anew", 0, 0);
   EXPECT_TRUE(outbox.append_event("/a", "t", true, 0, 0));
