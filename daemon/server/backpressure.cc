@@ -233,6 +233,7 @@ void Backpressure::tick() {
       backlog.position = watcher.outbox.position();
       backlog.progress_us = now;
     }
+    if (watcher.unattached) backlog.unattached_us = now;
     backlog.idle = now - backlog.progress_us >= kStallUs;
     release_stalled(backlog, now);
     if (watcher.account) {
@@ -260,11 +261,12 @@ void Backpressure::release_stalled(Backlog& backlog, std::int64_t now_us) {
 }
 
 // Events expire only while the guest reads nothing at all. Otherwise a flood could delay other
-// domains' events until they expire.
+// domains' events until they expire. The time during which its ring was unattached does not count.
 void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
   Connection& watcher = *backlog.watcher;
   const std::int64_t until_us = now_us - watch_event_us_;
-  if (watch_event_us_ == 0 || backlog.progress_us > until_us) return;
+  if (watch_event_us_ == 0 || std::max(backlog.progress_us, backlog.unattached_us) > until_us)
+    return;
   const auto oldest = watcher.outbox.oldest_event_us();
   const std::size_t count = oldest && *oldest <= until_us ? watcher.outbox.expire(until_us) : 0;
   if (count == 0) return;

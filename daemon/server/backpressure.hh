@@ -86,8 +86,9 @@ class Backpressure {
   /// The state of a watcher that has had events since the last tick().
   struct Backlog {
     Connection* watcher = nullptr;
-    std::uint64_t position = 0;    ///< of its outbox at `progress_us`
-    std::int64_t progress_us = 0;  ///< when it was last seen to read
+    std::uint64_t position = 0;      ///< of its outbox at `progress_us`
+    std::int64_t progress_us = 0;    ///< when it was last seen to read
+    std::int64_t unattached_us = 0;  ///< when its ring was last seen to be unattached
     /// It kept a guest waiting for too long, and throttles no guest until it has read all events.
     bool stalled = false;
     /// It read nothing for a second, and throttles no dom0 client until it reads again.

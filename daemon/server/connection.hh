@@ -186,6 +186,9 @@ class Connection {
   /// False while the domain is being released, and after its death (F6). This is no Phase, because
   /// it holds in each of them, and a release that fails is taken back.
   bool gets_events = true;
+  /// The ring could not be attached since the restart. Its events are queued, but the domain cannot
+  /// read them yet, and no mapped page proves the domain's identity.
+  bool unattached = false;
   /// The last transaction fired events that are not all queued yet, so the next request waits.
   /// Unlike a Wait, this goes on when the ring begins anew.
   bool reporting = false;

@@ -157,7 +157,9 @@ Lifecycle::Result<void> Lifecycle::introduce_again(DomId domid, std::uint64_t gf
                                                    Port remote_port) {
   const Domain& domain = *domains_.find(domid);
   Connection* const connection = connection_of(domain);
-  if (connection == nullptr) return introduce_waiting(domid, gfn, remote_port);
+  if (connection == nullptr || connection->unattached) {
+    return introduce_waiting(domid, gfn, remote_port);
+  }
   store::DomainIntroduced again{.domid = domid,
                                 .incarnation = domain.incarnation,
                                 .connection = domain.connection,
@@ -191,17 +193,15 @@ Lifecycle::Result<void> Lifecycle::introduce_waiting(DomId domid, std::uint64_t 
     rings_.detach(domid);
     return kept;
   }
-  unattached_.erase(domid);
-  drop_unclaimed_channels();
-  connect(domid, Rings::Begin::kFresh);
-  apply_target(domid);
   server_.reset_ring(*connection_of(domain));
-  rings_.beginning_recorded(domid, server_.journal().last_seq());
+  connect(domid, Rings::Begin::kFresh);
+  drop_unclaimed_channels();
   return {};
 }
 
-void Lifecycle::connect(DomId domid, Rings::Begin begin) {
+Connection& Lifecycle::open_connection(DomId domid, Rings::Begin begin) {
   const Domain& domain = *domains_.find(domid);
+  if (Connection* const existing = connection_of(domain)) return *existing;
   Connection::Peer peer;
   peer.id = domain.connection;
   peer.caller.domid = domid;
@@ -212,6 +212,13 @@ void Lifecycle::connect(DomId domid, Rings::Begin begin) {
   server_.note_connection_id(peer.id);
   Connection& connection = server_.add_connection(std::move(peer));
   if (begin == Rings::Begin::kResumed) connection.next_tx = server_.unused_tx();
+  return connection;
+}
+
+void Lifecycle::connect(DomId domid, Rings::Begin begin) {
+  Connection& connection = open_connection(domid, begin);
+  connection.unattached = false;
+  unattached_.erase(domid);
   rings_.serve(domid, connection, begin);
 }
 

@@ -146,12 +146,17 @@ class Lifecycle {
   /// Whether identify() uses Xen's unique id. A missing port proves nothing in that case.
   [[nodiscard]] bool told_by_number(DomId domid, const Domain& domain) const;
 
-  /// The connection of a domain's ring; nullptr: it is not introduced, or its ring is not attached.
+  /// The connection of a domain's ring; nullptr: it is not introduced, or was dead at the restart.
+  /// The ring may be unattached (Connection::unattached).
   [[nodiscard]] Connection* connection_of(const Domain& domain) const;
   [[nodiscard]] Result<void> introduce_again(DomId domid, std::uint64_t gfn, Port remote_port);
   [[nodiscard]] Result<void> introduce_waiting(DomId domid, std::uint64_t gfn, Port remote_port);
-  /// Gives an introduced domain its connection, with the watches it has, and has the ring served.
+  /// Returns the connection of an introduced domain. Creates it, with its watches, if necessary.
+  Connection& open_connection(DomId domid, Rings::Begin begin);
+  /// Serves the attached ring of an introduced domain.
   void connect(DomId domid, Rings::Begin begin);
+  /// Queues the events of a domain whose ring cannot be attached yet. May be called repeatedly.
+  void keep_waiting(DomId domid);
   enum class Reattached : std::uint8_t { kYes, kNotYet, kDomainGone };
   /// Checks the identity of an introduced domain, and resumes its ring.
   [[nodiscard]] Reattached reattach(DomId domid);

@@ -17,9 +17,10 @@ Lifecycle::Identity Lifecycle::identify(const Domain& domain, const DomainInfo& 
   if (domain.unique_id != 0 && info.unique_id != 0) {
     return domain.unique_id == info.unique_id ? Identity::kSame : Identity::kOtherUniqueId;
   }
-  // Xen does not free a domid while one of the domain's pages is mapped. A ring that has a
-  // connection is mapped, even if it is frozen.
-  if (connection_of(domain) != nullptr) return Identity::kSame;
+  // Xen does not free a domid while one of the domain's pages is mapped. An attached ring is
+  // mapped, even if it is frozen.
+  const Connection* const connection = connection_of(domain);
+  if (connection != nullptr && !connection->unattached) return Identity::kSame;
   if (domain.introduced) {
     // Destroying a domain closes its event channels.
     const auto channel = hypervisor_->inherited_channel(info.domid);

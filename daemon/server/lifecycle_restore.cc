@@ -152,24 +152,28 @@ bool Lifecycle::serve_again(DomId domid) {
       fmt::format("domain {} cannot use the store: its ring could not be attached again; this is "
                   "tried again every second, and `xl` may introduce it anew",
                   domid));
-  unattached_.insert(domid);
-  server_.note_connection_id(domains_.find(domid)->connection);
+  keep_waiting(domid);
   return true;
+}
+
+void Lifecycle::keep_waiting(DomId domid) {
+  unattached_.insert(domid);
+  if (!domains_.find(domid)->introduced) return;  // a host ring that was never served
+  Connection& connection = open_connection(domid, Rings::Begin::kResumed);
+  connection.unattached = true;
+  rings_.keep_waiting(domid, connection);
 }
 
 bool Lifecycle::attach_again(DomId domid) {
   if (const auto served = attach_served_.find(domid); served != attach_served_.end()) {
     const auto port = served->second();
     if (!port) return false;
-    unattached_.erase(domid);
     connect_served(domid, *port);
     return true;
   }
   const Reattached result = reattach(domid);
   if (result == Reattached::kDomainGone) die(domid);
-  if (result != Reattached::kYes) return false;
-  unattached_.erase(domid);
-  return true;
+  return result == Reattached::kYes;
 }
 
 void Lifecycle::attach_waiting() {
@@ -178,14 +182,8 @@ void Lifecycle::attach_waiting() {
   if (unattached_.empty() || now < attach_due_us_) return;
   attach_due_us_ = now + kAgainUs;
   for (const DomId domid : std::vector<DomId>(unattached_.begin(), unattached_.end())) {
-    if (!attach_again(domid)) continue;
-    apply_target(domid);
-    // Events say "look again": nobody knows what it missed.
-    Connection& connection = *connection_of(*domains_.find(domid));
-    for (const store::Watch* watch : domains_.watches_in_order(connection.id())) {
-      server_.delivery().send_event(connection, *watch, Watches::visible_path(*watch, watch->path),
-                                    server_.journal().last_seq());
-    }
+    // A session slot may have become free.
+    if (!attach_again(domid) && !dead_.contains(domid)) keep_waiting(domid);
   }
   drop_unclaimed_channels();
 }
@@ -215,7 +213,7 @@ void Lifecycle::recover_served(DomId domid, std::string_view cannot) {
       fmt::format("the ring of domain {} cannot be served ({}), which is tried again every second: "
                   "{}",
                   domid, std::strerror(port.error()), cannot));
-  unattached_.insert(domid);
+  keep_waiting(domid);
 }
 
 void Lifecycle::connect_served(DomId domid, Port port) {

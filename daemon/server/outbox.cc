@@ -46,7 +46,8 @@ Outbox::~Outbox() {
   for (auto& message : messages_) untrack(message);
 }
 
-void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us) {
+void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us,
+                    std::size_t maybe_sent) {
   bytes_ = &bytes;
   frame_ = sent_ = bytes_->begin();
   end_ = bytes_->end();
@@ -63,7 +64,7 @@ void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_u
                     .size = message_size(frame.payload),
                     .event = event,
                     .first = {.time_us = now_us}};
-    if (event && !protocol::is_special(frame.payload))
+    if (event && at > sent + maybe_sent && !protocol::is_special(frame.payload))
       add_to_index(message, std::string(frame.payload));
     track(std::move(message));
   }

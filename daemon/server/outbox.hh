@@ -57,8 +57,10 @@ class Outbox {
   /// Stores messages in `bytes` from now on. Before attach() and after detach(), messages are
   /// discarded. `bytes` may hold whole messages from an earlier process, sent up to position
   /// `sent`; the remaining events count as queued at `now_us`. If the connection has an account,
-  /// call charge_to() first.
-  void attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us);
+  /// call charge_to() first. The client may already have the next `maybe_sent` bytes, so no event
+  /// merges into them.
+  void attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us,
+              std::size_t maybe_sent = 0);
   /// Discards all unsent messages.
   void detach() noexcept;
 

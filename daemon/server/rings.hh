@@ -52,6 +52,10 @@ class Rings {
   /// Serves requests of an attached ring to `connection` from now on; it must outlive detach().
   virtual void serve(DomId domid, Connection& connection, Begin begin) = 0;
 
+  /// For a ring that cannot be attached yet: stores the output of `connection` in its session until
+  /// serve() or detach(). If no session slot is free, output is dropped; call it again later.
+  virtual void keep_waiting(DomId, Connection&) {}
+
   /// Re-INTRODUCE (F3): binds the new port (a failure is tolerated and logged: false), drops
   /// partial input and what was half written, zeroes the indices, clears `error`, revives a frozen
   /// ring. Called after the Server dropped the connection's watches, transactions and output.

@@ -92,10 +92,6 @@ void Server::forget_lost_sessions() {
   for (const auto& [id, session] : domains_.state().connections) {
     if (!connections_.contains(id)) lost.insert(id);
   }
-  // A ring that could not be attached yet goes on later.
-  for (const auto& [domid, domain] : domains_.state().domains) {
-    if (domain.introduced) lost.erase(domain.connection);
-  }
   for (const ConnectionId id : lost) {
     record_fact(store::ConnectionReset{.connection = id, .frozen = false});
   }

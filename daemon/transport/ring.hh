@@ -73,9 +73,9 @@ class Ring {
   /// forgotten already.
   void reset_streams();
 
-  /// Call it first for a slot that an earlier process left. Sets our indices in the page from the
-  /// slot, including the bytes which that process had moved and not noted. Indices that the guest
-  /// changed meanwhile count, as always. False: it is unknown what the guest was sent.
+  /// Call it before the first turn, unless the ring is reset. Sets our indices in the page from the
+  /// slot, including the bytes which an earlier process had moved and not noted. Indices that the
+  /// guest changed meanwhile count, as always. False: it is unknown what the guest was sent.
   [[nodiscard]] bool take_up();
   /// After take_up(), and with the connection's output in the slot.
   void note_half_sent() { frame_left_ = session->half_sent(); }

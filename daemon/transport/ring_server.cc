@@ -92,7 +92,8 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
                                                    bool honour_page_port) {
   if (find(domid) != nullptr) return tl::unexpected(AttachError{.code = EBUSY});
   Sessions& sessions = recovered_->sessions;
-  if (!sessions.has_room_for(domid, server_->domains().served_always(domid))) {
+  if (!waiting_.contains(domid) &&
+      !sessions.has_room_for(domid, server_->domains().served_always(domid))) {
     const SessionArea& area = sessions.area();
     warn(domid, fmt::format("cannot attach its ring: no free connection slot ({} rings of at most "
                             "{}, {} socket clients, {} slots in total). hint: shut down or migrate "
@@ -135,7 +136,11 @@ bool RingServer::was_replaced(DomId domid, Port remote_port) {
     if (protocol::RingPageView((*page)->bytes()).features() != 0) return false;
     // A page may also be blank because a C xenstored served it, or because hvmloader cleared it,
     // which it does unless reconnection is offered.
-    return channel == State::kClosed || recovered_->sessions.saved_with(domid, kFeatureReconnect);
+    if (channel == State::kClosed) return true;
+    const auto waiting = waiting_.find(domid);
+    if (waiting == waiting_.end()) return recovered_->sessions.saved_with(domid, kFeatureReconnect);
+    return waiting->second.saved &&
+           (waiting->second.session->slot().peer().features & kFeatureReconnect) != 0;
   }
   if (channel == State::kClosed) return true;
   if (remote_port == 0) return false;
@@ -186,7 +191,7 @@ void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
     if (told) server_->freeze(connection);
     // A daemon killed between pending and unmask left it masked.
     ring->masked = true;
-    if (resumed_ && ring->taken_up) resume(*ring);
+    if (resumed_) resume(*ring);
   }
   notify(*ring);
   queue(*ring);
@@ -234,6 +239,7 @@ bool RingServer::reintroduce(DomId domid, Port remote_port) {
 void RingServer::detach(DomId domid) {
   outages_.erase(domid);
   const auto found = rings_.find(domid);
+  if (const auto waiting = waiting_.extract(domid)) close_session(*waiting.mapped().session);
   if (found == rings_.end()) {
     recovered_->sessions.forget_rings(
         [domid](const SessionSlot& slot) { return slot.peer().domid != domid; });
@@ -249,7 +255,7 @@ void RingServer::detach(DomId domid) {
     by_port_.erase(*ring.port);
     hypervisor_.unbind(*ring.port);
   }
-  if (ring.session) let_go(ring);
+  if (ring.session) close_session(*ring.session);
   ring.close();
   gone_.push_back(std::move(found->second));
   rings_.erase(found);
@@ -524,7 +530,12 @@ void RingServer::flush() {
   server_->delivery().take_dirty_rings(dirty_);
   for (const Connection* connection : dirty_) {
     const auto found = by_connection_.find(connection);
-    if (found == by_connection_.end()) continue;
+    if (found == by_connection_.end()) {
+      // Publishing makes the events of an unattached ring survive this process.
+      const auto waiting = waiting_.find(connection->caller().domid);
+      if (waiting != waiting_.end()) waiting->second.session->publish(*server_);
+      continue;
+    }
     Ring& ring = *found->second;
     write(ring);
     finish_turn(ring);

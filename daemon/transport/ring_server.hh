@@ -50,8 +50,8 @@ class RingServer final : public Rings {
   };
   /// Call it once, before attach(): begins to wait for events of Xen.
   void start(Server& server, const Recovered& recovered);
-  /// Call it once, after Server::recover(): continues the sessions of the last process. Closes
-  /// slots whose domain is gone. If a ring cannot be attached yet, its slot stays until it can.
+  /// Call it once, after Server::recover(): continues the sessions of the last process, including
+  /// those of rings that cannot be attached yet. Closes slots whose domain is gone.
   void resume();
 
   /// Calls `changed` when Xen says that a domain changed (VIRQ_DOM_EXC), once per pass at most.
@@ -68,6 +68,7 @@ class RingServer final : public Rings {
   [[nodiscard]] bool was_replaced(DomId domid, Port remote_port) override;
   [[nodiscard]] bool domain_exception_pending() override;
   void serve(DomId domid, Connection& connection, Begin begin) override;
+  void keep_waiting(DomId domid, Connection& connection) override;
   bool reintroduce(DomId domid, Port remote_port) override;
   void detach(DomId domid) override;
   void pause(DomId domid, bool paused) override;
@@ -126,15 +127,28 @@ class RingServer final : public Rings {
     std::string_view what;
   };
 
+  /// A session that is not connected to a ring page yet.
+  struct WaitingSession {
+    Connection* connection = nullptr;
+    std::unique_ptr<Session> session;
+    bool needs_reset = false;   ///< the page's indices have to be reset
+    bool needs_resume = false;  ///< it comes from an earlier process: see resume_session()
+    bool saved = false;         ///< the previous daemon saved it at a graceful stop
+  };
+
   // ring_server_sessions.cc
+  /// Finds or creates the session of a ring's connection. Nothing: no slot or no memory.
+  [[nodiscard]] std::optional<WaitingSession> take_session(Connection& connection, Begin begin);
+  [[nodiscard]] SessionSlot* add_slot(const Connection& connection, Seq begun);
   /// Gives a ring its session. True: the session is new, so the ring's indices have to be reset.
   /// Nothing: there is no memory for a session.
   [[nodiscard]] std::optional<bool> open_session(Ring& ring, Begin begin);
+  /// Replaces a ring's session with a new one that has only its unsent events. False: no memory.
+  [[nodiscard]] bool replace_session(Ring& ring);
+  /// Restores open transactions, and answers a request that the last process executed.
+  void resume_session(Connection& connection, Session& session);
   void resume(Ring& ring);
-  void let_go(Ring& ring);
-  /// Queues one event for each watch of a ring that cannot be attached yet, because it misses
-  /// events meanwhile. They go into its slot, so that a later process can send them too.
-  void remind(SessionSlot& slot);
+  void close_session(Session& session);
 
   [[nodiscard]] Ring* find(DomId domid) const;
   [[nodiscard]] HypervisorResult<Port> add(DomId domid, std::unique_ptr<RingPage> page,
@@ -182,6 +196,7 @@ class RingServer final : public Rings {
   bool virq_taken_ = false;  ///< VIRQ_DOM_EXC was read, and domains_changed_ is still to be called
   Interest virq_due_;        ///< calls on_events() when the VIRQ was read elsewhere
   std::map<DomId, std::unique_ptr<Ring>> rings_;
+  std::map<DomId, WaitingSession> waiting_;  ///< of rings that cannot be attached yet
   std::unordered_map<Port, Ring*> by_port_;
   std::unordered_map<const Connection*, Ring*> by_connection_;
   /// Rings that wait for their turn. The key is the time that their turns took so far, then the

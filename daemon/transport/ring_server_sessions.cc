@@ -3,54 +3,127 @@
 
 #include <algorithm>
 #include <memory>
+#include <string>
+#include <string_view>
 #include <utility>
 
 #include "daemon/transport/ring_server.hh"
 
 namespace vxs::daemon {
 
-std::optional<bool> RingServer::open_session(Ring& ring, Begin begin) {
-  bool anew = begin == Begin::kFresh;
-  Connection& connection = *ring.connection;
-  Sessions& sessions = recovered_->sessions;
-  const auto page = ring.page();
-  const std::uint32_t req_cons = page.load(protocol::kRingReqCons);
-  const std::uint32_t rsp_prod = page.load(protocol::kRingRspProd);
-  SessionSlot* slot = sessions.take_ring(connection.id(), ring.domid());
-  const std::uint32_t credits_back = slot != nullptr ? slot->credits_back() : 0;
-  // Nothing was under way when it was saved: who has moved an index since went on without us.
-  if (slot != nullptr && sessions.were_saved() &&
-      (slot->req_cons() != req_cons || slot->rsp_prod() != rsp_prod)) {
-    sessions.end_ring(*std::exchange(slot, nullptr));
+namespace {
+
+/// The watch events among the messages in `frames`.
+std::string events_in(std::string_view frames) {
+  std::string events;
+  while (true) {
+    const auto frame = protocol::decode_frame(frames);
+    if (frame.status != protocol::DecodeStatus::kFrame) return events;
+    if (frame.header.type == static_cast<std::uint32_t>(protocol::MessageType::kWatchEvent)) {
+      events.append(frames.substr(0, frame.consumed));
+    }
+    frames.remove_prefix(frame.consumed);
   }
+}
+
+}  // namespace
+
+SessionSlot* RingServer::add_slot(const Connection& connection, Seq begun) {
+  // was_replaced() expects the slot's features in the page, so open_session() sets them.
+  Connection::Peer peer = connection.peer();
+  peer.features = 0;
+  SessionSlot* const slot = recovered_->sessions.add_ring(
+      peer, begun, server_->domains().served_always(peer.caller.domid));
+  if (slot != nullptr) slot->set_next_tx(connection.next_tx);
+  return slot;
+}
+
+std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& connection,
+                                                                   Begin begin) {
+  Sessions& sessions = recovered_->sessions;
+  SessionSlot* slot = sessions.take_ring(connection.id(), connection.caller().domid);
+  const bool inherited = slot != nullptr;
   const Seq begun = recovered_->beginnings.take(connection.id());
-  if (slot != nullptr) {
-    anew = anew || begun > slot->ring_begun();
+  const bool reset = begin == Begin::kFresh || begun > (inherited ? slot->ring_begun() : 0);
+  if (inherited) {
     const auto done = recovered_->report.carried_out.find(connection.id());
     // No number is given to two requests: whoever dies next is asked which one was carried out.
-    const bool more = anew && done != recovered_->report.carried_out.end();
+    const bool more = reset && done != recovered_->report.carried_out.end();
     const std::uint64_t handled = slot->progress().handled;
     connection.ordinal = more ? std::max(handled, done->second.ordinal) : handled;
     connection.next_tx = slot->next_tx();
-    ring.taken_up = !anew;
   } else {
-    anew = anew || begun != 0;
-    slot = sessions.add_ring(connection.peer(), anew ? Seq{0} : server_->log().released(),
-                             server_->domains().served_always(ring.domid()));
+    slot = add_slot(connection, reset ? Seq{0} : server_->log().released());
     if (slot == nullptr) return std::nullopt;
-    slot->set_ring_indices(req_cons, rsp_prod);
-    slot->set_next_tx(connection.next_tx);
-    slot->set_credits_back(credits_back);
   }
-  if (connection.account) {
-    connection.account->owe_until(credits_back, server_->clock().monotonic_us());
+  const std::int64_t now = server_->clock().monotonic_us();
+  if (connection.account) connection.account->owe_until(slot->credits_back(), now);
+  auto session = std::make_unique<Session>(sessions, *slot);
+  session->attach(connection, now);
+  return WaitingSession{.connection = &connection,
+                        .session = std::move(session),
+                        .needs_reset = reset,
+                        .needs_resume = inherited && !reset,
+                        .saved = inherited && sessions.were_saved()};
+}
+
+void RingServer::keep_waiting(DomId domid, Connection& connection) {
+  if (waiting_.contains(domid)) return;
+  auto waiting = take_session(connection, Begin::kResumed);
+  if (!waiting) return;
+  if (waiting->needs_reset) {
+    waiting->session->slot().finish_send(0);
+    connection.outbox.clear();
+    waiting->session->begin_anew(*server_);
   }
-  ring.session = std::make_unique<Session>(sessions, *slot);
-  if (ring.taken_up) ring.lost_count = !ring.take_up();
+  waiting_.emplace(domid, std::move(*waiting));
+}
+
+std::optional<bool> RingServer::open_session(Ring& ring, Begin begin) {
+  Connection& connection = *ring.connection;
+  auto waiting = waiting_.extract(ring.domid());
+  auto opened = waiting ? std::move(waiting.mapped()) : take_session(connection, begin);
+  if (!opened) return std::nullopt;
+  ring.session = std::move(opened->session);
+  ring.taken_up = opened->needs_resume;
+  const bool reset = opened->needs_reset || begin == Begin::kFresh;
+  if (reset) {
+    ring.session->slot().finish_send(0);
+    connection.outbox.clear();
+  } else {
+    // If an index has moved since the session was saved, the ring continued without it.
+    const SessionSlot& saved = ring.session->slot();
+    const bool stale =
+        opened->saved && (saved.req_cons() != ring.page().load(protocol::kRingReqCons) ||
+                          saved.rsp_prod() != ring.page().load(protocol::kRingRspProd));
+    if (stale && !replace_session(ring)) return std::nullopt;
+    ring.lost_count = !ring.take_up();
+    connection.outbox.discard(ring.session->slot().sent() - connection.outbox.position());
+    ring.note_half_sent();
+  }
+  ring.session->slot().set_features(connection.peer().features);
+  return reset;
+}
+
+bool RingServer::replace_session(Ring& ring) {
+  Connection& connection = *ring.connection;
+  const SessionSlot& old = ring.session->slot();
+  const std::uint32_t credits_back = old.credits_back();
+  const std::string events =
+      events_in(old.output().view(connection.outbox.frame_begin(), connection.outbox.end()));
+  server_->drop_branches(connection);
+  close_session(*std::exchange(ring.session, nullptr));
+  ring.taken_up = false;
+  connection.ordinal = 0;
+  connection.next_tx = server_->unused_tx();
+  SessionSlot* const slot = add_slot(connection, server_->log().released());
+  if (slot == nullptr) return false;
+  slot->set_credits_back(credits_back);
+  if (!slot->output().append(events)) server_->delivery().backpressure().out_of_memory(connection);
+  ring.session = std::make_unique<Session>(recovered_->sessions, *slot);
   ring.session->attach(connection, server_->clock().monotonic_us());
-  ring.note_half_sent();
-  if (anew) connection.outbox.clear();  // of before
-  return anew;
+  ring.session->publish(*server_);
+  return true;
 }
 
 void RingServer::resume() {
@@ -58,38 +131,25 @@ void RingServer::resume() {
   for (const auto& [domid, ring] : rings_) {
     if (ring->taken_up) resume(*ring);
   }
-  recovered_->sessions.forget_rings([this](const SessionSlot& slot) {
-    const Domain* const domain = server_->domains().find(slot.peer().domid);
-    return domain != nullptr && domain->introduced && domain->connection == slot.connection() &&
-           server_->find_connection(domain->connection) == nullptr;
-  });
-  for (SessionSlot* slot : recovered_->sessions.open_slots()) {
-    if (slot->kind() == SessionKind::kRing && find(slot->peer().domid) == nullptr) remind(*slot);
+  for (auto& [domid, waiting] : waiting_) {
+    if (std::exchange(waiting.needs_resume, false)) {
+      resume_session(*waiting.connection, *waiting.session);
+    }
   }
-}
-
-void RingServer::remind(SessionSlot& slot) {
-  const auto watches = server_->domains().watches_in_order(slot.connection());
-  if (watches.empty()) return;
-  Outbox outbox;
-  outbox.attach(slot.output(), slot.sent(), 0);
-  for (const store::Watch* watch : watches) {
-    (void)outbox.append_event(Watches::visible_path(*watch, watch->path), watch->token, {});
-  }
-  auto progress = slot.progress();
-  progress.out_begin = outbox.frame_begin();
-  progress.out_end = outbox.may_leave();
-  slot.publish(progress);
+  recovered_->sessions.forget_rings();
 }
 
 void RingServer::resume(Ring& ring) {
-  ring.taken_up = false;
-  Connection& connection = *ring.connection;
-  Session& session = *ring.session;
+  const bool needs_resume = std::exchange(ring.taken_up, false);
   if (ring.lost_count && !asks_to_reconnect(ring)) {
     freeze(ring, {RingError::kIndex, "while no daemon was there it changed the index of replies"});
     return;
   }
+  if (needs_resume) resume_session(*ring.connection, *ring.session);
+  queue(ring);
+}
+
+void RingServer::resume_session(Connection& connection, Session& session) {
   if (session.slot().ring_begun() > recovered_->report.last_seq) {
     // It did begin anew, and the record of that was not safe and is lost. What the slot has came
     // afterwards.
@@ -105,13 +165,11 @@ void RingServer::resume(Ring& ring) {
     session.answer_carried_out(*server_, recovered_->report.carried_out);
     session.publish(*server_);
   }
-  queue(ring);
 }
 
-void RingServer::let_go(Ring& ring) {
-  SessionSlot& slot = ring.session->slot();
-  if (ring.session->attached()) ring.session->detach();
-  recovered_->sessions.end_ring(slot);
+void RingServer::close_session(Session& session) {
+  if (session.attached()) session.detach();
+  recovered_->sessions.end_ring(session.slot());
 }
 
 void RingServer::note_indices() {

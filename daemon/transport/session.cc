@@ -36,7 +36,7 @@ void Session::attach(Connection& connection, std::int64_t now_us) {
   connection_ = &connection;
   // Log transactions only if another process can resume them: with a supervisor, or on a ring.
   if (outlives_process_ || connection.peer().ring) connection.log = &log_;
-  connection.outbox.attach(slot_.output(), slot_.sent(), now_us);
+  connection.outbox.attach(slot_.output(), slot_.sent(), now_us, slot_.unfinished_send());
 }
 
 void Session::detach() {

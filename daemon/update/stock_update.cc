@@ -239,9 +239,9 @@ tl::expected<void, std::string> StockUpdate::check_no_half_made_domain() const {
 std::optional<LiveConnection> StockUpdate::waiting_ring(const SessionSlot& slot) const {
   const DomId domid = slot.peer().domid;
   const Domain* domain = world_.server.domains().find(domid);
-  if (world_.hypervisor == nullptr || domain == nullptr ||
-      domain->connection != slot.connection() ||
-      world_.server.find_connection(slot.connection()) != nullptr) {
+  const Connection* connection = world_.server.find_connection(slot.connection());
+  if (world_.hypervisor == nullptr || domain == nullptr || connection == nullptr ||
+      !connection->unattached) {
     return std::nullopt;
   }
   LiveConnection live = swap::read_slot(slot);

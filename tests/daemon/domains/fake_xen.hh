@@ -112,8 +112,12 @@ class FakeRings final : public daemon::Rings {
     return port;
   }
   void serve(DomId domid, daemon::Connection& connection, Begin begin) override {
-    rings.at(domid).connection = &with_output(connection);
+    rings.at(domid).connection = &connection;
+    if (connection.outbox.end() == 0) with_output(connection);
     log.push_back((begin == Begin::kFresh ? "fresh " : "resumed ") + std::to_string(domid));
+  }
+  void keep_waiting(DomId, daemon::Connection& connection) override {
+    if (connection.outbox.end() == 0) with_output(connection);
   }
   bool reintroduce(DomId domid, daemon::Port port) override {
     rings.at(domid).port = port;

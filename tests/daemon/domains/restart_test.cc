@@ -196,10 +196,11 @@ TEST_F(Waiting, Bug_WantOfMemoryAtARestartIsNobodysDeath) {
   EXPECT_TRUE(run->domains.state() == before_);
   second();
   EXPECT_FALSE(rings.rings.contains(5));
+  EXPECT_EQ(write(*dom0, "/mine/new", "x"), "OK");
   rings.short_of.clear();
   second();
   ASSERT_TRUE(rings.rings.contains(5));
-  EXPECT_THAT(heard(ring(5)), ElementsAre("/mine w")) << "it may have missed something";
+  EXPECT_THAT(heard(ring(5)), ElementsAre("/mine/new w"));
   EXPECT_EQ(write(ring(5), "/mine", "x"), "OK");
   EXPECT_THAT(heard(ring(5)), ElementsAre("/mine w"));
   EXPECT_TRUE(run->domains.state() == before_);
@@ -226,7 +227,7 @@ TEST_F(Waiting, Bug_TheRingOfDom0WaitsLikeThoseOfGuests) {
   ASSERT_TRUE(rings.rings.contains(0));
   EXPECT_EQ(ring(0).id(), id);
   EXPECT_TRUE(ring(0).caller().privileged);
-  EXPECT_THAT(heard(ring(0)), ElementsAre("/backend k"));
+  EXPECT_THAT(heard(ring(0)), ElementsAre("/backend/vbd k"));
   EXPECT_EQ(write(*dom0, "/backend/vbd", "2"), "OK");
   EXPECT_THAT(heard(ring(0)), ElementsAre("/backend/vbd k"));
   restart();

@@ -166,6 +166,7 @@ class KeptRingTest : public testing::Test {
     directory_ = ::mkdtemp(name);
     pages_[0] = xen.add_domain(0, kDom0Port).page;
     xen.own_port = kDom0Port;
+    guests_[0] = std::make_unique<support::RingGuest>(dom0_page());
     auto area = daemon::test::make_area(area_options);
     area_fd_ = process::Descriptor(::dup(area->fd()));
     open(std::move(area));
@@ -306,7 +307,7 @@ class KeptRingTest : public testing::Test {
         std::make_unique<support::RingGuest>(protocol::RingPageView(domain.page->bytes.data()));
     return *guests_[domid];
   }
-  static daemon::Port port_of(DomId domid) { return domid + 10U; }
+  static daemon::Port port_of(DomId domid) { return domid == 0 ? kDom0Port : domid + 10U; }
   support::RingGuest& introduce(DomId domid) {
     auto& guest = create(domid);
     EXPECT_TRUE(run->server.lifecycle().introduce(domid, 0, port_of(domid)).has_value());

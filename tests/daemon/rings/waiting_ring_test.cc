@@ -1,71 +1,226 @@
-// Rings that cannot be attached after a restart, and what becomes of their events.
+// Rings that cannot be attached after a restart keep their sessions and lose no events.
+#include <gmock/gmock.h>
+
 #include "tests/daemon/rings/kept_fixture.hh"
 
 namespace vxs::test {
 namespace {
 
-using Texts = std::vector<std::string>;
+using support::RingGuest;
+using testing::Contains;
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
 
-class WaitingRing : public KeptRingTest {
+// Domain 2 writes. The parameter is the watcher, whose page cannot be mapped for a while.
+class WaitingRing : public KeptRingTest, public testing::WithParamInterface<DomId> {
  protected:
   WaitingRing() {
     introduce(1);
     introduce(2);
     EXPECT_EQ(write(2, "/a", "1"), "OK");
-    EXPECT_EQ(call(1, wire::kWatch, zstrings({"/a", "w"})), "OK");
-    EXPECT_EQ(read(1, "/a"), "1");
-    events.clear();
+    EXPECT_EQ(call(watcher, wire::kWatch, zstrings({"/a", "w"})), "OK");
+    EXPECT_THAT(received(), ElementsAre("/a w"));
   }
-  /// The page of guest 1 cannot be mapped, or can again.
-  void hide_page() { page_ = std::exchange(xen.at(1).page, nullptr); }
-  void show_page() { xen.at(1).page = std::exchange(page_, nullptr); }
+  void hide_page() { page_ = std::exchange(xen.at(watcher).page, nullptr); }
+  void show_page() { xen.at(watcher).page = std::exchange(page_, nullptr); }
+  void restart_unattached() {
+    hide_page();
+    restart();
+    ASSERT_TRUE(connection(watcher)->unattached);
+  }
+  void advance(int seconds) {
+    for (int i = 0; i < seconds; ++i) {
+      clock.now_us += 1'000'000;
+      (void)run->server.tick();
+      pass();
+    }
+  }
+  void attach() {
+    show_page();
+    advance(1);
+    ASSERT_FALSE(connection(watcher)->unattached);
+  }
+  /// The events that the watcher has received since the last call.
+  std::vector<std::string> received() {
+    EXPECT_EQ(read(watcher, "/a"), "1");
+    return std::exchange(events[watcher], {});
+  }
+  const daemon::EventLosses& losses() { return run->server.delivery().backpressure().losses(); }
+
+  const DomId watcher = GetParam();
 
  private:
   std::shared_ptr<MemoryHypervisor::Page> page_;
 };
+INSTANTIATE_TEST_SUITE_P(Dom0AndGuest, WaitingRing, testing::Values(0, 1));
 
-TEST_F(WaitingRing, HearsOfItsWatchesWhenItIsAttached) {
-  hide_page();
-  restart();
-  EXPECT_EQ(connection(1), nullptr);
-  EXPECT_EQ(write(2, "/a", "2"), "OK");
-  show_page();
-  clock.now_us += 1'000'000;
-  (void)run->server.tick();
-  ASSERT_NE(connection(1), nullptr);
-  EXPECT_EQ(read(1, "/a"), "2");
-  EXPECT_EQ(events[1], Texts{"/a w"});
+TEST_P(WaitingRing, ReceivesEachEventWithItsPath) {
+  restart_unattached();
+  EXPECT_EQ(write(2, "/a/vif/7", "1"), "OK");
+  EXPECT_EQ(write(2, "/a/vbd/8", "1"), "OK");
+  attach();
+  EXPECT_THAT(received(), ElementsAre("/a/vif/7 w", "/a/vbd/8 w"));
 }
 
-// Bug: only the daemon in which it had waited knew that it had missed something.
-TEST_F(WaitingRing, Bug_HearsOfItsWatchesIfAnotherRestartAttachesIt) {
-  hide_page();
-  for (int i = 0; i < 3; ++i) {
-    restart();
-    EXPECT_EQ(connection(1), nullptr);
-    EXPECT_EQ(write(2, "/a", "2"), "OK");
-    pass();
-  }
-  show_page();
-  restart();
-  ASSERT_NE(connection(1), nullptr);
-  EXPECT_EQ(read(1, "/a"), "2");
-  EXPECT_EQ(events[1], Texts{"/a w"}) << "once, however long it waited";
-  EXPECT_EQ(write(2, "/a", "3"), "OK");
-  EXPECT_EQ(read(1, "/a"), "3");
-  EXPECT_EQ(events[1], (Texts{"/a w", "/a w"}));
+TEST_P(WaitingRing, ReceivesNoEventIfNothingChanged) {
+  restart_unattached();
+  attach();
+  EXPECT_THAT(received(), IsEmpty());
 }
 
-TEST_F(WaitingRing, Bug_HearsOfItsWatchesAfterAnOrderlyStopToo) {
-  hide_page();
+TEST_P(WaitingRing, KeepsItsEventsAcrossRestartsAndAGracefulStop) {
+  restart_unattached();
+  EXPECT_EQ(write(2, "/a/1", "1"), "OK");
   restart();
-  EXPECT_EQ(write(2, "/a", "2"), "OK");
+  EXPECT_EQ(write(2, "/a/2", "1"), "OK");
   stop();
-  show_page();
   start_anew();
-  ASSERT_NE(connection(1), nullptr);
-  EXPECT_EQ(read(1, "/a"), "2");
-  EXPECT_EQ(events[1], Texts{"/a w"});
+  EXPECT_EQ(write(2, "/a/3", "1"), "OK");
+  show_page();
+  restart();
+  EXPECT_THAT(received(), ElementsAre("/a/1 w", "/a/2 w", "/a/3 w"));
+}
+
+TEST_P(WaitingRing, KeepsItsEventsIfItsSessionWasLost) {
+  hide_page();
+  die(false);
+  start_anew();
+  EXPECT_EQ(write(2, "/a/1", "1"), "OK");
+  stop();  // saves a session that does not know the page's indices
+  start_anew();
+  EXPECT_EQ(write(2, "/a/2", "1"), "OK");
+  attach();
+  EXPECT_THAT(received(), ElementsAre("/a/1 w", "/a/2 w"));
+}
+
+TEST_P(WaitingRing, ReceivesTheEventsThatAreReplayedAtStartUp) {
+  guest(2).put(RingGuest::frame(wire::kWrite, zstrings({"/a/1"}) + "1", 0, 1));
+  signal(2);
+  run->loop.run_once(true);
+  run->rings.serve_backlog();  // journalled, but the event is not published
+  restart_unattached();
+  attach();
+  EXPECT_THAT(received(), ElementsAre("/a/1 w"));
+}
+
+TEST_P(WaitingRing, ANewEventDoesNotMergeIntoOneThatMayHaveBeenDelivered) {
+  EXPECT_EQ(write(2, "/a/1", "1"), "OK");
+  const std::uint32_t index = slot_of(watcher);
+  guest(watcher).take();
+  const std::size_t size = protocol::kHeaderSize + guest(watcher).next().value().payload.size();
+  hide_page();
+  die();
+  {
+    // The daemon died after it copied the event to the page, and before it recorded that.
+    const daemon::test::RawArea raw(area_fd());
+    auto& control = raw.control(index);
+    control.out_sent -= size;
+    control.send_at = control.out_sent;
+    control.send_length = size;
+  }
+  start();
+  // Events from an earlier process merge only with those that the host causes.
+  const store::Change change{.kind = store::ChangeKind::kRemove,
+                             .implicit = false,
+                             .path = "/a/1",
+                             .value = {},
+                             .perms = {}};
+  ASSERT_TRUE(run->server.commit_daemon({&change, 1}, "test"));
+  attach();
+  EXPECT_THAT(received(), ElementsAre("/a/1 w"));
+}
+
+TEST_P(WaitingRing, KeepsItsOpenTransaction) {
+  const auto tx = static_cast<std::uint32_t>(
+      std::stoul(call(watcher, wire::kTransactionStart, zstrings({""}))));
+  EXPECT_EQ(write(watcher, "/b", "in it", tx), "OK");
+  restart_unattached();
+  EXPECT_EQ(write(2, "/a/1", "1"), "OK");
+  restart();
+  attach();
+  EXPECT_EQ(call(watcher, wire::kTransactionEnd, zstrings({"T"}), tx), "OK");
+  EXPECT_EQ(read(2, "/b"), "in it");
+}
+
+TEST_P(WaitingRing, ItsEventsDoNotExpireAndItThrottlesWritersForOnlyASecond) {
+  restart_unattached();
+  constexpr std::size_t kWrites = 100;
+  for (std::size_t i = 0; i < kWrites; ++i) {
+    if (!connection(2)->ready()) {
+      advance(1);
+      run->server.apply_pauses();
+    }
+    ASSERT_EQ(write(2, "/a/" + std::to_string(i), "1"), "OK");
+  }
+  advance(60);
+  attach();
+  advance(5);
+  EXPECT_EQ(received().size(), kWrites);
+  EXPECT_EQ(losses().expired, 0U);
+}
+
+class WaitingGuest : public WaitingRing {};
+INSTANTIATE_TEST_SUITE_P(Guest, WaitingGuest, testing::Values(1));
+
+TEST_P(WaitingGuest, ItsMemoryQuotaApplies) {
+  restart_unattached();
+  ASSERT_TRUE(run->server.lifecycle().set_quota(1, config::Quota::kMemory, 1000));
+  for (int i = 0; i < 100; ++i) ASSERT_EQ(write(0, "/a/" + std::to_string(i), "1"), "OK");
+  EXPECT_LE(connection(1)->outbox.unsent(), 1000U);
+  EXPECT_GT(losses().dropped, 0U);
+}
+
+TEST_P(WaitingGuest, ASecondIntroduceResetsItsSession) {
+  const auto tx =
+      static_cast<std::uint32_t>(std::stoul(call(1, wire::kTransactionStart, zstrings({""}))));
+  hide_page();
+  restart(false);
+  EXPECT_EQ(write(2, "/a/1", "1"), "OK");
+  show_page();
+  ASSERT_TRUE(run->server.lifecycle().introduce(1, 0, port_of(1)));
+  restart();
+  EXPECT_THAT(received(), IsEmpty());
+  EXPECT_EQ(read(1, "/a", tx), "ENOENT");
+}
+
+TEST_P(WaitingGuest, ReleasingItFreesItsSlot) {
+  restart_unattached();
+  EXPECT_EQ(write(2, "/a/1", "1"), "OK");
+  ASSERT_TRUE(run->server.lifecycle().release(1));
+  pass();
+  EXPECT_EQ(run->kept->open_count(), 2U);
+}
+
+TEST_P(WaitingGuest, ASavedSessionStillRevealsAReplacedPage) {
+  stop();
+  hide_page();
+  start_anew();
+  ASSERT_TRUE(connection(1)->unattached);
+  xen.destroy_domain(1);
+  create(1);  // with the same handle and port
+  advance(1);
+  EXPECT_FALSE(run->domains.introduced(1));
+}
+
+TEST_P(WaitingGuest, WithoutASlotItsEventsAreCountedUntilOneIsFree) {
+  hide_page();
+  die(false);
+  auto area = daemon::test::make_area(kArea);
+  while (area->open_count() + 1 < area->slot_count()) {
+    (void)daemon::test::open_slot(*area, 1000 + area->open_count());
+  }
+  // dom0's ring takes the last slot. The others are freed later in the start-up, because they
+  // belong to no client.
+  open(std::move(area));
+  EXPECT_EQ(write(0, "/a/1", "1"), "OK");
+  EXPECT_EQ(losses().dropped, 1U);
+  EXPECT_EQ(losses().missed.count, 1U);
+  EXPECT_THAT(run->observer.said, Contains(HasSubstr("no memory or connection slot")));
+  advance(1);
+  EXPECT_EQ(write(0, "/a/2", "1"), "OK");
+  attach();
+  EXPECT_THAT(received(), ElementsAre("/a/2 w"));
 }
 
 }  // namespace

@@ -296,6 +296,8 @@ TEST_F(WaitingGuests, Bug_H7_AreGivenBackToo) {
   FakeGuest seven = guest(7);
   ASSERT_EQ(write(three, "x", "1"), "");
   ASSERT_EQ(write(seven, "x", "1"), "");
+  ASSERT_EQ(seven.call(support::kWatch, zstrings({"x", "w"})).error(), "");
+  ASSERT_EQ(seven.drain().size(), 1U);
   WireClient dom0 = client();
   ASSERT_EQ(dom0.call(support::kWatch, zstrings({"@releaseDomain", "r"})).error(), "");
   ASSERT_EQ(dom0.drain().size(), 1U);
@@ -304,9 +306,11 @@ TEST_F(WaitingGuests, Bug_H7_AreGivenBackToo) {
   }
   ASSERT_EQ(::kill(children().front(), SIGKILL), 0);
   EXPECT_EQ(read(dom0, "/local/domain/3/x"), "1");
+  ASSERT_EQ(write(dom0, "/local/domain/7/x/new", "1"), "");
   ASSERT_TRUE(machine().machine().set_granted(7, true));
   back();
   EXPECT_EQ(read(seven, "x"), "1");
+  EXPECT_THAT(seven.drain(), ElementsAre(Event{"x/new", "w"}));
   // One that cannot be served is buried all the same.
   machine().destroy(3);
   EXPECT_TRUE(machine().gone(3));

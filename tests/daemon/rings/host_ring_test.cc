@@ -1,0 +1,127 @@
+// dom0's kernel never reconnects, so the daemon must not freeze its ring for problems of its own.
+#include <gmock/gmock.h>
+
+#include "tests/daemon/rings/kept_fixture.hh"
+
+namespace vxs::test {
+namespace {
+
+using testing::Contains;
+using testing::ElementsAre;
+using testing::HasSubstr;
+
+class HostRingPoison : public KeptRingTest {
+ protected:
+  /// Sends a request from dom0 that kills two daemons. Returns the reply.
+  std::string call_poison(std::uint32_t type, std::string_view payload, std::uint32_t tx = 0) {
+    guest(0).put(support::RingGuest::frame(type, payload, tx, 66));
+    for (const int until = deaths + 2; deaths < until;) {
+      const int before = deaths;
+      death.in_request();
+      signal(0);
+      for (int i = 0; i < 5 && deaths == before; ++i) pass_or_restart();
+      if (deaths == before) return "not executed";
+    }
+    for (int i = 0; i < 5; ++i) pass();
+    guest(0).take();
+    const auto reply = guest(0).next();
+    return reply ? reply->payload.c_str() : "no answer";
+  }
+};
+
+TEST_F(HostRingPoison, GetsEioAndTheRingKeepsItsWatches) {
+  introduce(1);
+  ASSERT_EQ(call(0, wire::kWatch, zstrings({"/backend", "k"})), "OK");
+  ASSERT_EQ(read(0, "/backend"), "ENOENT");
+  events.clear();
+  EXPECT_EQ(call_poison(wire::kWrite, zstrings({"/poison"}) + "x"), "EIO");
+  EXPECT_EQ(dom0_page().error(), 0U);
+  EXPECT_EQ(write(1, "/backend/vif", "1"), "OK");
+  EXPECT_EQ(read(0, "/poison"), "ENOENT");
+  EXPECT_THAT(events[0], ElementsAre("/backend/vif k"));
+  restart();
+  EXPECT_EQ(read(0, "/backend/vif"), "1");
+}
+
+TEST_F(HostRingPoison, ARefusedCommitEndsItsTransaction) {
+  const auto tx =
+      static_cast<std::uint32_t>(std::stoul(call(0, wire::kTransactionStart, zstrings({""}))));
+  ASSERT_EQ(write(0, "/a", "1", tx), "OK");
+  EXPECT_EQ(call_poison(wire::kTransactionEnd, zstrings({"T"}), tx), "EIO");
+  EXPECT_EQ(run->server.branch_count(), 0U);
+  restart();
+  EXPECT_EQ(run->server.branch_count(), 0U);
+  EXPECT_EQ(read(0, "/a"), "ENOENT");
+}
+
+// The session's output is smaller than the limits on events, so appending fails as it does when the
+// host is out of memory. The parameter is the watcher.
+class RingOutOfMemory : public KeptRingTest, public testing::WithParamInterface<DomId> {
+ protected:
+  static constexpr std::size_t kWrites = 100;
+
+  RingOutOfMemory() : KeptRingTest({.slots = 8, .output_limit = 65536, .log_limit = 1U << 18}) {
+    introduce(1);
+    introduce(2);
+    EXPECT_EQ(write(2, "/large", large), "OK");
+    EXPECT_EQ(call(watcher, wire::kWatch, zstrings({"/a", std::string(1000, 't')})), "OK");
+    EXPECT_EQ(read(watcher, "/a"), "ENOENT");
+    events.clear();
+    for (std::size_t i = 0; i < kWrites; ++i) {
+      clock.now_us += 1'000'000 * static_cast<std::int64_t>(i == 10);  // ends the throttling
+      (void)run->server.tick();
+      EXPECT_EQ(write(2, "/a/" + std::to_string(i), "1"), "OK");
+    }
+  }
+  /// Sends a request whose reply does not fit, while the watcher reads nothing.
+  void request_large_reply() {
+    guest(watcher).put(support::RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, 66));
+    guest(watcher).put(support::RingGuest::frame(wire::kRead, zstrings({"/a/0"}), 0, 67));
+    signal(watcher);
+    for (int i = 0; i < 5; ++i) pass();
+    ASSERT_TRUE(connection(watcher)->outbox.has_deferred_reply());
+  }
+  std::vector<std::string> replies() {
+    std::vector<std::string> payloads;
+    for (int i = 0; i < 200; ++i) {
+      guest(watcher).take();
+      signal(watcher);
+      pass();
+      while (const auto frame = guest(watcher).next()) {
+        if (frame->header.type != wire::kWatchEvent) payloads.push_back(frame->payload);
+      }
+    }
+    return payloads;
+  }
+
+  const DomId watcher = GetParam();
+  const std::string large = std::string(2000, 'l');
+};
+INSTANTIATE_TEST_SUITE_P(Dom0AndGuest, RingOutOfMemory, testing::Values(0, 1));
+
+TEST_P(RingOutOfMemory, EventsAreDroppedAndCounted) {
+  const auto& losses = run->server.delivery().backpressure().losses();
+  EXPECT_EQ(read(watcher, "/a/0"), "1");
+  EXPECT_GT(losses.dropped, 0U);
+  EXPECT_EQ(losses.dropped + events[watcher].size(), kWrites);
+  EXPECT_EQ(losses.missed.count, losses.dropped);
+  EXPECT_THAT(run->observer.said, Contains(HasSubstr("no memory")));
+  events.clear();
+  EXPECT_EQ(write(2, "/a/later", "1"), "OK");
+  EXPECT_EQ(read(watcher, "/a/later"), "1");
+  EXPECT_EQ(events[watcher].size(), 1U);
+}
+
+TEST_P(RingOutOfMemory, AReplyWaitsForMemory) {
+  request_large_reply();
+  EXPECT_THAT(replies(), ElementsAre(large, "1"));
+}
+
+TEST_P(RingOutOfMemory, ADeferredReplySurvivesARestart) {
+  request_large_reply();
+  restart();
+  EXPECT_THAT(replies(), ElementsAre(large, "1"));
+}
+
+}  // namespace
+}  // namespace vxs::test
