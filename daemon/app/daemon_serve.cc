@@ -230,6 +230,12 @@ void Daemon::stop_reading() {
 std::string Daemon::save_rings() {
   rings_->note_indices();
   SavedRings saved = sessions_->save(store::kMaxRingsBytes);
+  if (saved.lost_events != 0) {
+    spdlog::warn(
+        "in-flight guest data exceeds {} MiB: dropping the unread watch events of the {} largest "
+        "guests",
+        store::kMaxRingsBytes >> 20, saved.lost_events);
+  }
   if (saved.left_out != 0) {
     spdlog::warn(
         "guests have more on their way than can be saved: the {} who have most lose their open "

@@ -19,17 +19,31 @@ constexpr std::size_t kFloodBytes = 64 * 1024;
 /// A guest whose large transactions change more paths than this in about a second is flooding all
 /// its watchers. Their queues here may stay short, but Linux and xenopsd queue events internally.
 constexpr std::uint64_t kFloodPaths = 4096;
-/// Coalescing rewrites the whole queue, so it waits until it can free one part in this many. The
-/// cost per event then stays constant, and a memory limit is exceeded by at most that part.
-constexpr std::size_t kAmortisation = 16;
+/// Fewer events than this for one of a guest's watches can only be large because of its tokens.
+constexpr std::size_t kFloodEventsPerWatch = 32;
 /// A ring that keeps a guest waiting this long, or a dom0 client that reads nothing for this long,
 /// no longer throttles writers.
 constexpr std::int64_t kStallUs = 1'000'000;
 
+/// A guest that reads just often enough would throttle its driver domain indefinitely. Each tick
+/// that finds it keeping a writer waiting for kStrikeUs is a strike. After kStrikes of them it
+/// throttles no writer, until kPardonUs have passed since the last.
+constexpr std::int64_t kStrikeUs = 20'000;
+constexpr unsigned kStrikes = 6;
+constexpr std::int64_t kPardonUs = 30'000'000;
+/// The longest wait of a dom0 client before each request, well below libxl's timeouts.
+constexpr std::int64_t kMaxThrottleUs = 2'000'000;
+
 std::int64_t as_signed(std::uint64_t bytes) { return static_cast<std::int64_t>(bytes); }
 
+// Coalescing rewrites the whole queue, so it waits until it can free a fixed fraction. That keeps
+// the cost per event constant. At a memory limit the fraction is small, because the limit can be
+// exceeded by as much.
 bool worth_coalescing(const Outbox& outbox, std::size_t bytes) {
-  return bytes > outbox.unsent() / kAmortisation;
+  return bytes > outbox.unsent() / 2;
+}
+bool worth_coalescing_at_limit(const Outbox& outbox, std::size_t bytes) {
+  return bytes > outbox.unsent() / 16;
 }
 
 }  // namespace
@@ -56,8 +70,17 @@ Backpressure::Backlog& Backpressure::backlog_of(Connection& watcher) {
   return backlog;
 }
 
+void Backpressure::connected(Connection& client) {
+  if (client.account) {
+    (void)backlog_of(client);  // so that inherited events expire
+    return;
+  }
+  // Otherwise clients that connect for each write, such as xenstore-write, would never wait.
+  for (const auto& [id, backlog] : backlogs_) throttle(backlog, client);
+}
+
 void Backpressure::forget(Connection& watcher) {
-  unthrottle_if([&](const Backlog& backlog) { return backlog.watcher == &watcher; });
+  unthrottle_if([&](const Backlog& backlog, std::int64_t) { return backlog.watcher == &watcher; });
   backlogs_.erase(watcher.id());
 }
 
@@ -68,23 +91,29 @@ std::int64_t Backpressure::free_bytes(const Connection& watcher) const noexcept 
       as_signed(max_event_bytes_) - as_signed(watcher.outbox.unsent_event_bytes());
   const std::uint32_t quota = watcher.account ? watcher.account->limit(Quota::kMemory) : 0;
   if (quota == 0) return in_queue;
-  return std::min(in_queue, quota - as_signed(watcher.account->level(Quota::kMemory).now));
+  // Up to half of the quota may be floods from before a restart, which cannot be coalesced.
+  const std::uint64_t exempt = std::min<std::uint64_t>(watcher.outbox.inherited_bytes(), quota / 2);
+  return std::min(
+      in_queue, as_signed(quota + exempt) - as_signed(watcher.account->level(Quota::kMemory).now));
 }
 
 bool Backpressure::make_room(Connection& watcher, EventSource source, std::size_t bytes) {
   const Outbox& outbox = watcher.outbox;
-  if (source != kHostSource) {
-    const std::size_t queued = outbox.coalescible_bytes(source);
-    if (queued > kFloodBytes && worth_coalescing(outbox, queued)) {
-      coalesce_flood(watcher, {&source, 1});
-    }
+  const auto floods = [&](EventSource guest) {
+    return outbox.coalescible_bytes(guest) > kFloodBytes;
+  };
+  if (source != kHostSource && floods(source) &&
+      worth_coalescing(outbox, outbox.coalescible_guest_bytes())) {
+    std::vector<EventSource> guests = outbox.guest_sources();
+    std::erase_if(guests, std::not_fn(floods));
+    coalesce_flood(watcher, guests);
   }
 
   // All guests together get half of the memory that is otherwise free, so that many small floods
   // cannot make the watcher's own requests fail with ENOMEM.
   const auto free_after = [&] { return free_bytes(watcher) - as_signed(bytes); };
   while (as_signed(outbox.coalescible_guest_bytes()) > free_after() &&
-         worth_coalescing(outbox, outbox.coalescible_guest_bytes())) {
+         worth_coalescing_at_limit(outbox, outbox.coalescible_guest_bytes())) {
     coalesce_largest(watcher);
   }
 
@@ -93,7 +122,7 @@ bool Backpressure::make_room(Connection& watcher, EventSource source, std::size_
   if (free_after() + as_signed(reclaimable) >= 0) return true;
   if (outbox.unsent_event_bytes() - reclaimable + bytes <= max_event_bytes_) return false;  // D16
 
-  if (worth_coalescing(outbox, outbox.coalescible_bytes(kHostSource))) {
+  if (worth_coalescing_at_limit(outbox, outbox.coalescible_bytes(kHostSource))) {
     coalesce_host_events(watcher);
   }
   return free_after() + as_signed(reclaimable + outbox.coalescible_bytes(kHostSource)) >= 0;
@@ -122,46 +151,49 @@ void Backpressure::coalesce_largest(Connection& watcher) {
 }
 
 void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSource> guests) {
-  const std::size_t count = watcher.outbox.coalesce(guests);
+  const auto [count, most_per_watch] = watcher.outbox.coalesce(guests);
   if (count == 0) return;
   losses_.coalesced += count;
   const auto guest = connections_.find(guests.front());
   const bool gone = guest == connections_.end();
   const DomId domid = gone ? kDomIdInvalid : guest->second->caller().domid;
-  warn(Warning::kFlood, fmt::format("coalesced {} watch events for {}: {} is flooding it; "
-                                    "other domains' events are unaffected",
-                                    count, watcher.describe(),
-                                    gone ? "a destroyed domain" : fmt::format("domain {}", domid)));
-  // A guest that floods itself, or does not read its ring, harms no other domain.
-  const bool own_fault =
-      guests.front() == watcher.id() || (watcher.account && backlog_of(watcher).stalled);
-  if (!gone && !own_fault) record(losses_.floods, 1, domid, watcher);
+  warn(Warning::kFlood,
+       fmt::format(
+           "coalesced {} watch events that {} caused for {}; other domains' events are unaffected",
+           count, gone ? "a destroyed domain" : fmt::format("domain {}", domid),
+           watcher.describe()));
+  // A guest must not be able to put the blame for its own watches, or for not reading its ring, on
+  // the domain that writes.
+  const bool watchers_fault =
+      watcher.account && (guests.front() == watcher.id() || backlog_of(watcher).stalled ||
+                          most_per_watch < kFloodEventsPerWatch);
+  if (!gone && !watchers_fault) record(losses_.floods, 1, domid, watcher);
 }
 
 void Backpressure::coalesce_host_events(Connection& watcher) {
-  const std::size_t count = watcher.outbox.coalesce({&kHostSource, 1});
+  const std::size_t count = watcher.outbox.coalesce({&kHostSource, 1}).events;
   if (count == 0) return;
   losses_.coalesced += count;
   warn(Warning::kQueueLimit,
-       fmt::format("coalesced {} watch events for {}: it has stopped reading, and its queue "
-                   "reached the limit of {} KiB",
+       fmt::format("coalesced {} watch events for {}: its unread events reached "
+                   "the limit of {} KiB",
                    count, watcher.describe(), max_event_bytes_ / 1024));
-  if (!watcher.account) record(losses_.missed, count, watcher.caller().domid, watcher);
+  if (!watcher.account) record_missed(watcher, count);
 }
 
-void Backpressure::dropped(Connection& watcher) {
+void Backpressure::dropped(Connection& watcher, EventSource source) {
   watcher.outbox.count_dropped();
   ++losses_.dropped;
   if (!watcher.account) {
     warn(Warning::kQueueLimit,
-         fmt::format("dropped a watch event for {}: it has stopped reading, and its queue reached "
+         fmt::format("dropped a watch event for {}: its unread events reached "
                      "the limit of {} KiB",
                      watcher.describe(), max_event_bytes_ / 1024));
-    return record(losses_.missed, 1, watcher.caller().domid, watcher);
+    return record_missed(watcher, 1);
   }
   Backlog& backlog = backlog_of(watcher);
-  if (backlog.dropped++ != 0) return;
-  backlog.dropped_at = watcher.outbox.position();
+  if (source != watcher.id() && backlog.dropped++ == 0)
+    backlog.dropped_at = watcher.outbox.position();
   warn(Warning::kQuota,
        fmt::format("dropping watch events for domain {0}: memory quota exceeded; see "
                    "`vxs quota {0}`",
@@ -182,7 +214,7 @@ void Backpressure::out_of_memory(Connection& watcher) {
   warn(Warning::kNoMemory,
        fmt::format("dropped a watch event for {}: no memory or connection slot to store it",
                    watcher.describe()));
-  record(losses_.missed, 1, watcher.caller().domid, watcher);
+  record_missed(watcher, 1);
 }
 
 // --- throttling --------------------------------------------------------------------
@@ -198,23 +230,33 @@ void Backpressure::queued(Connection& watcher, Connection* writer, const Cause& 
   if (watcher.outbox.unsent_events() == 1) backlog.stalled = false;  // it had read all others
   if (writer == &watcher) return;
   if (request) {
-    if (!backlog.stalled) watcher.outbox.hold(request, clock_.monotonic_us());  // G5
-    return;
+    if (!backlog.stalled && backlog.strikes < kStrikes)
+      watcher.outbox.hold(request, clock_.monotonic_us());  // G5
+  } else if (writer != nullptr) {
+    throttle(backlog, *writer);
   }
-  // dom0 never waits for a guest.
-  if (writer == nullptr || watcher.account || backlog.idle || !is_congested(watcher)) return;
-  if (throttled_.emplace(watcher.id(), writer->id()).second) ++writer->throttled_by;
+}
+
+void Backpressure::throttle(const Backlog& backlog, Connection& writer) {
+  const Connection& watcher = *backlog.watcher;
+  if (watcher.account || backlog.idle || !is_congested(watcher))
+    return;  // dom0 never waits for a guest
+  if (throttled_.try_emplace({watcher.id(), writer.id()}, clock_.monotonic_us()).second) {
+    ++writer.throttled_by;
+  }
 }
 
 void Backpressure::resume_writers() {
   if (throttled_.empty()) return;
-  unthrottle_if([this](const Backlog& backlog) { return !is_congested(*backlog.watcher); });
+  unthrottle_if(
+      [this](const Backlog& backlog, std::int64_t) { return !is_congested(*backlog.watcher); });
 }
 
-void Backpressure::unthrottle_if(const std::function<bool(const Backlog&)>& done) {
-  std::erase_if(throttled_, [&](const auto& pair) {
-    if (!done(backlogs_.at(pair.first))) return false;
-    if (const auto writer = connections_.find(pair.second); writer != connections_.end()) {
+void Backpressure::unthrottle_if(const std::function<bool(const Backlog&, std::int64_t)>& done) {
+  std::erase_if(throttled_, [&](const auto& wait) {
+    const auto [watcher, client] = wait.first;
+    if (!done(backlogs_.at(watcher), wait.second)) return false;
+    if (const auto writer = connections_.find(client); writer != connections_.end()) {
       --writer->second->throttled_by;
       wake_(*writer->second);
     }
@@ -244,20 +286,29 @@ void Backpressure::tick() {
       wake_(watcher);
     }
   }
-  unthrottle_if(
-      [this](const Backlog& backlog) { return backlog.idle || !is_congested(*backlog.watcher); });
+  unthrottle_if([&](const Backlog& backlog, std::int64_t since_us) {
+    return backlog.idle || now - since_us >= kMaxThrottleUs || !is_congested(*backlog.watcher);
+  });
   std::erase_if(backlogs_, [](const auto& entry) {
-    return entry.second.watcher->outbox.unsent_events() == 0 && entry.second.dropped == 0;
+    const Backlog& backlog = entry.second;
+    return backlog.watcher->outbox.unsent_events() == 0 && backlog.dropped == 0 &&
+           backlog.strikes == 0;
   });
 }
 
 void Backpressure::release_stalled(Backlog& backlog, std::int64_t now_us) {
-  Outbox& outbox = backlog.watcher->outbox;
-  const std::int64_t timeout = backlog.watcher->peer().ring ? kStallUs : watch_event_us_;
-  const auto since = outbox.held_since();
-  if (!since || timeout == 0 || now_us - *since < timeout) return;
+  Connection& watcher = *backlog.watcher;
+  if (now_us - backlog.strike_us >= kPardonUs) backlog.strikes = 0;
+  const auto since = watcher.outbox.held_since();
+  if (!since) return;
+  if (watcher.account && now_us - *since >= kStrikeUs) {
+    ++backlog.strikes;
+    backlog.strike_us = now_us;
+  }
+  const std::int64_t timeout = watcher.peer().ring ? kStallUs : watch_event_us_;
+  if (backlog.strikes < kStrikes && (timeout == 0 || now_us - *since < timeout)) return;
   backlog.stalled = true;
-  outbox.release_holds();
+  watcher.outbox.release_holds();
 }
 
 // Events expire only while the guest reads nothing at all. Otherwise a flood could delay other
@@ -282,16 +333,20 @@ void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
 void Backpressure::classify_drops(Backlog& backlog) {
   if (backlog.dropped == 0) return;
   Connection& watcher = *backlog.watcher;
-  const bool reads =
-      watcher.outbox.empty() || backlog.position > backlog.dropped_at + protocol::kRingSize;
-  if (reads) {
-    watcher.account->hit(Quota::kMemory);
-    record(losses_.missed, backlog.dropped, watcher.caller().domid, watcher);
-  }
-  if (reads || backlog.idle) backlog.dropped = 0;
+  const bool reads = backlog.position > backlog.dropped_at + protocol::kRingSize;
+  if (reads) record_missed(watcher, backlog.dropped);
+  // With nothing queued, the guest's other usage fills the quota.
+  const bool over_quota = reads || watcher.outbox.empty();
+  if (over_quota) watcher.account->hit(Quota::kMemory);
+  if (over_quota || backlog.idle) backlog.dropped = 0;
 }
 
 // --- reporting ---------------------------------------------------------------------
+
+void Backpressure::record_missed(const Connection& watcher, std::uint64_t count) {
+  record(watcher.account ? losses_.missed_by_guests : losses_.missed, count, watcher.caller().domid,
+         watcher);
+}
 
 void Backpressure::record(EventLosses::Incident& incident, std::uint64_t count, DomId domid,
                           const Connection& watcher) {

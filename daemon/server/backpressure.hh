@@ -11,7 +11,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -37,9 +36,11 @@ struct EventLosses {
     DomId domid = 0;
     std::string watcher;  ///< Connection::describe()
   };
-  /// Events lost at the memory limit of a dom0 client, or of a guest that does read its ring, or
-  /// because the host is out of memory. `domid` is the watcher's.
+  /// Events that a dom0 client lost. `domid` is the watcher's.
   Incident missed;
+  /// Events from other domains that a guest lost although it reads its ring. Separate, so that a
+  /// guest cannot hide a loss of dom0's. `domid` is the watcher's.
+  Incident missed_by_guests;
   /// How often guest `domid` flooded another domain's watcher.
   Incident floods;
 };
@@ -58,7 +59,7 @@ class Backpressure {
   /// of `bytes` bytes from `source`. Amortised cost: proportional to `bytes`.
   [[nodiscard]] bool make_room(Connection& watcher, EventSource source, std::size_t bytes);
   /// Counts and logs an event for which make_room() failed.
-  void dropped(Connection& watcher);
+  void dropped(Connection& watcher, EventSource source);
   /// Counts and logs an event that does not fit into a message (B9).
   void too_long(Connection& watcher);
   /// Counts and logs an event that is within all limits, but that the outbox could not store.
@@ -76,6 +77,8 @@ class Backpressure {
   void resume_writers();
   /// Detects stalled watchers and expires events. Call it several times a second.
   void tick();
+  /// Call it for each new or resumed connection.
+  void connected(Connection& client);
   /// Call it when a connection's output is discarded, and before the connection is destroyed.
   void forget(Connection& watcher);
 
@@ -91,6 +94,9 @@ class Backpressure {
     std::int64_t unattached_us = 0;  ///< when its ring was last seen to be unattached
     /// It kept a guest waiting for too long, and throttles no guest until it has read all events.
     bool stalled = false;
+    /// How many ticks recently found it keeping a guest waiting, and when the last of them was.
+    unsigned strikes = 0;
+    std::int64_t strike_us = 0;
     /// It read nothing for a second, and throttles no dom0 client until it reads again.
     bool idle = false;
     /// Events dropped for a guest, while it is not yet known whether the guest reads its ring.
@@ -114,8 +120,12 @@ class Backpressure {
   void release_stalled(Backlog& backlog, std::int64_t now_us);
   void expire(const Backlog& backlog, std::int64_t now_us);
   void classify_drops(Backlog& backlog);
-  /// Ends the throttling of dom0 clients by each watcher for which `done` returns true.
-  void unthrottle_if(const std::function<bool(const Backlog&)>& done);
+  /// Makes a dom0 client wait if the watcher is a dom0 client that is reading a long queue.
+  void throttle(const Backlog& backlog, Connection& writer);
+  /// Ends each wait for which `done` returns true. Its arguments are the watcher and the start of
+  /// the wait.
+  void unthrottle_if(const std::function<bool(const Backlog&, std::int64_t since_us)>& done);
+  void record_missed(const Connection& watcher, std::uint64_t count);
   void record(EventLosses::Incident& incident, std::uint64_t count, DomId domid,
               const Connection& watcher);
   void warn(Warning kind, std::string_view message);
@@ -127,8 +137,9 @@ class Backpressure {
   const std::size_t max_event_bytes_;
   std::int64_t watch_event_us_;
   std::map<ConnectionId, Backlog> backlogs_;
-  /// Pairs of a watcher, which has a Backlog, and a dom0 client that waits for it.
-  std::set<std::pair<ConnectionId, ConnectionId>> throttled_;
+  /// Maps a watcher, which has a Backlog, and a dom0 client that waits for it, to the start of the
+  /// wait.
+  std::map<std::pair<ConnectionId, ConnectionId>, std::int64_t> throttled_;
   EventLosses losses_;
   logging::RateLimiter limiter_;
 };

@@ -81,11 +81,13 @@ Control::Control(Server& server) {
     line("expired-events", losses.expired);
     line("dropped-events", losses.dropped);
     line("coalesced-events", losses.coalesced);
-    line("missed-events", losses.missed.count);
-    if (losses.missed.count != 0) {
-      line("missed-events-time-us", losses.missed.time_us);
-      line("missed-events-domid", losses.missed.domid);
-      line("missed-events-watcher", losses.missed.watcher);
+    for (const auto& [key, missed] : {std::pair("missed-events", &losses.missed),
+                                      std::pair("guest-missed-events", &losses.missed_by_guests)}) {
+      line(key, missed->count);
+      if (missed->count == 0) continue;
+      line(fmt::format("{}-time-us", key), missed->time_us);
+      line(fmt::format("{}-domid", key), missed->domid);
+      line(fmt::format("{}-watcher", key), missed->watcher);
     }
     line("event-floods", losses.floods.count);
     if (losses.floods.count != 0) {

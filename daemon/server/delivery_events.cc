@@ -32,7 +32,7 @@ void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::s
       .own = &watcher == requester_};
   Outbox& outbox = watcher.outbox;
   if (!backpressure_.make_room(watcher, source, protocol::kHeaderSize + payload_size)) {
-    if (!outbox.merge_event(path, watch.token, options)) backpressure_.dropped(watcher);
+    if (!outbox.merge_event(path, watch.token, options)) backpressure_.dropped(watcher, source);
     return;
   }
   const std::uint64_t merged = outbox.event_counts().merged;

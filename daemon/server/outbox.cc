@@ -63,6 +63,7 @@ void Outbox::attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_u
     Message message{.end = at,
                     .size = message_size(frame.payload),
                     .event = event,
+                    .inherited = event,
                     .first = {.time_us = now_us}};
     if (event && at > sent + maybe_sent && !protocol::is_special(frame.payload))
       add_to_index(message, std::string(frame.payload));
@@ -100,6 +101,7 @@ void Outbox::untrack(Message& message) {
 void Outbox::count_bytes(const Message& message, std::int64_t bytes) {
   if (message.event) event_bytes_ += static_cast<std::size_t>(bytes);
   if (message.event && !message.own) foreign_bytes_ += static_cast<std::size_t>(bytes);
+  if (message.inherited) inherited_bytes_ += static_cast<std::size_t>(bytes);
   if (account_) account_->add_queued(bytes);
 }
 
@@ -259,12 +261,13 @@ std::size_t Outbox::expire(std::int64_t until_us) {
 // The replacement takes the first event's position, so it is durable whenever any of the replaced
 // events was. It may be sent before the later changes are durable, which is harmless: the replies
 // to the watcher's reads wait for the journal.
-std::size_t Outbox::coalesce(std::span<const EventSource> sources) {
+Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
   std::vector<EventSource> sorted(sources.begin(), sources.end());
   std::ranges::sort(sorted);
   struct Group {
     std::size_t first;
     std::string_view ancestor;
+    std::size_t count = 1;
   };
   // The key is the source, the watch's path and its token.
   std::map<std::tuple<EventSource, std::string_view, std::string_view>, Group> groups;
@@ -279,20 +282,23 @@ std::size_t Outbox::coalesce(std::span<const EventSource> sources) {
         {message.source, path.substr(0, message.latest().watch_path_size), token},
         Group{.first = index, .ancestor = path});
     if (added) continue;
+    ++group->second.count;
     group->second.ancestor = protocol::common_ancestor(group->second.ancestor, path);
     edits.push_back({.index = index, .path_size = 0});
     // The replacement expires no earlier than the newest event that it stands for.
     messages_[group->second.first].latest().merge(message.latest());
   }
+  std::size_t most_per_watch = 0;
   for (const auto& [watch, group] : groups) {
+    most_per_watch = std::max(most_per_watch, group.count);
     if (group.ancestor != split_event(payload_of(messages_[group.first])).first) {
       edits.push_back({.index = group.first, .path_size = group.ancestor.size()});
     }
   }
   std::ranges::sort(edits, {}, &Edit::index);
-  if (!rewrite(edits)) return 0;
+  if (!rewrite(edits)) return {};
   counts_.coalesced += edits.size();
-  return edits.size();
+  return {.events = edits.size(), .most_per_watch = most_per_watch};
 }
 
 bool Outbox::rewrite(std::span<const Edit> edits) {

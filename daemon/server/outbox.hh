@@ -108,10 +108,14 @@ class Outbox {
 
   /// Drops the events that last fired at or before `until_us` (D15). Returns how many.
   std::size_t expire(std::int64_t until_us);
+  struct Coalesced {
+    std::size_t events = 0;          ///< removed or changed
+    std::size_t most_per_watch = 0;  ///< the most events that one replacement stands for
+  };
   /// For each of `sources` and each watch, replaces the queued events with one event for their
-  /// deepest common ancestor, at the position of the first. Returns the number of events that were
-  /// removed or changed. Takes time proportional to the size of the whole queue.
-  std::size_t coalesce(std::span<const EventSource> sources);
+  /// deepest common ancestor, at the position of the first. Takes time proportional to the size of
+  /// the whole queue.
+  Coalesced coalesce(std::span<const EventSource> sources);
   /// Discards all unsent output, including the rest of a partly sent message.
   void clear() noexcept;
 
@@ -165,6 +169,8 @@ class Outbox {
   [[nodiscard]] std::size_t unsent_event_bytes() const noexcept { return event_bytes_; }
   /// Bytes of the unsent events that this client's own requests did not fire.
   [[nodiscard]] std::size_t foreign_event_bytes() const noexcept { return foreign_bytes_; }
+  /// Bytes of the unsent events that an earlier process queued.
+  [[nodiscard]] std::size_t inherited_bytes() const noexcept { return inherited_bytes_; }
   /// Bytes charged to the account, recounted. O(messages).
   [[nodiscard]] std::size_t charged_bytes() const noexcept;
   /// When the first unsent event was queued, if there is one.
@@ -218,6 +224,7 @@ class Outbox {
     std::uint32_t size = 0;  ///< header and payload
     bool event : 1 = false;
     bool own : 1 = false;
+    bool inherited : 1 = false;
     bool mergeable : 1 = false;
     bool coalescible : 1 = false;  ///< counted in coalescible_bytes()
     bool indexed : 1 = false;      ///< `entry` is valid
@@ -272,6 +279,7 @@ class Outbox {
   std::size_t events_ = 0;
   std::size_t event_bytes_ = 0;
   std::size_t foreign_bytes_ = 0;
+  std::size_t inherited_bytes_ = 0;
   // See coalescible_bytes().
   std::size_t host_bytes_ = 0;
   std::size_t guest_bytes_ = 0;

@@ -216,6 +216,7 @@ Connection& Server::add_connection(Connection::Peer peer) {
   connections_.emplace(added.id(), std::move(connection));
   added.outbox.report_to(observer_, added);
   open_account(added);
+  delivery_.backpressure().connected(added);
   observer_.object(true, "connection", &added);
   if (domains_.session(added.id()).frozen) added.freeze();
   for (const auto& watch : domains_.session(added.id()).watches) watches_.add(*watch);

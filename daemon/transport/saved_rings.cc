@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <deque>
 #include <set>
 #include <span>
 #include <utility>
 #include <vector>
 
+#include "protocol/wire.hh"
 #include "store/journal/checkpoint_format.hh"
 
 namespace vxs::daemon {
@@ -108,6 +110,21 @@ bool fill(SessionSlot& slot, const SavedRing& ring) {
   return true;
 }
 
+/// Returns the output of `ring` without the events that have not begun to be sent.
+std::string without_events(const SavedRing& ring) {
+  std::string kept;
+  for (std::size_t at = 0; at < ring.output.size();) {
+    const auto frame = protocol::decode_own_frame(ring.output.substr(at));
+    if (frame.status != protocol::DecodeStatus::kFrame) return kept.append(ring.output.substr(at));
+    const auto type = static_cast<protocol::MessageType>(frame.header.type);
+    if (at < ring.sent || type != protocol::MessageType::kWatchEvent) {
+      kept.append(ring.output.substr(at, frame.consumed));
+    }
+    at += frame.consumed;
+  }
+  return kept;
+}
+
 void close_all(SessionArea& area) {
   for (SessionSlot* slot : area.open_slots()) area.close_slot(*slot);
 }
@@ -120,10 +137,26 @@ SavedRings save_rings(const SessionArea& area, std::size_t most) {
     if (slot->kind() == SessionKind::kRing) rings.push_back(look_at(*slot));
   }
   // dom0 first, so that guests cannot displace its unread events.
-  std::ranges::sort(
-      rings, {}, [](const SavedRing& ring) { return std::pair(ring.domid != 0, room_for(ring)); });
+  const auto order = [](const SavedRing& ring) {
+    return std::pair(ring.domid != 0, room_for(ring));
+  };
+  std::ranges::sort(rings, {}, order);
   SavedRings saved{.bytes = {}, .left_out = rings.size()};
   std::size_t room = 10;  // the tag
+
+  // A ring that is left out may be cut in the middle of a message, so drop events first.
+  std::size_t needed = room;
+  for (const SavedRing& ring : rings) needed += room_for(ring);
+  std::deque<std::string> outputs;
+  for (auto ring = rings.rbegin(); needed > most && ring != rings.rend() && ring->domid != 0;
+       ++ring) {
+    const std::string& output = outputs.emplace_back(without_events(*ring));
+    if (output.size() < ring->output.size()) ++saved.lost_events;
+    needed -= ring->output.size() - output.size();
+    ring->output = output;
+  }
+  std::ranges::sort(rings, {}, order);
+
   for (const SavedRing& ring : rings) {
     if (room + room_for(ring) > most) break;
     room += room_for(ring);

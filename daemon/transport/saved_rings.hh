@@ -17,6 +17,8 @@ struct SavedRings {
   /// Rings that did not fit: the guests' largest ones, so that no guest can displace another or
   /// dom0.
   std::size_t left_out = 0;
+  /// Guests' rings that were saved without their unread events, largest first, to make room.
+  std::size_t lost_events = 0;
 };
 /// Returns the published part of each ring's slot, in at most `most` bytes. Rings must be at rest.
 [[nodiscard]] SavedRings save_rings(const SessionArea& area, std::size_t most);

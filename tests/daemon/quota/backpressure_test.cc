@@ -94,7 +94,7 @@ TEST_F(SlowWatcher, D15_ExpiryIsLoggedButIsNotAHostProblem) {
   advance(21 * kSecond);
   EXPECT_THAT(take(stalled), IsEmpty());
   EXPECT_EQ(losses().expired, 1U);
-  EXPECT_EQ(losses().missed.count, 0U);
+  EXPECT_EQ(losses().missed_by_guests.count, 0U);
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("has not read its ring for 20 s")));
 }
 
@@ -125,7 +125,7 @@ TEST_F(SlowWatcher, G5_FloodIsReplacedByItsDeepestCommonAncestorAndOtherEventsSt
     EXPECT_EQ(losses().floods.watcher, watcher->describe());
     ASSERT_EQ(call(*watcher, wire::kResetWatches, ""), "OK");
   }
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 is flooding it")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("that domain 5 caused for dom0")));
   EXPECT_EQ(losses().missed.count + losses().dropped, 0U);
   check();
 }
@@ -196,14 +196,15 @@ TEST_F(SlowWatcher, D16_DropsAreAHostProblemOnlyIfTheGuestReadsItsRing) {
   advance(2 * kSecond);
   (void)take(driver);
   advance(kSecond);
-  EXPECT_EQ(losses().missed.count, 0U);
+  EXPECT_EQ(losses().missed_by_guests.count, 0U);
   EXPECT_EQ(level(driver, Quota::kMemory).refused, 0U);
 
   flood(dom0, "/shared/second", 100);
   (void)take(driver);
   advance(kSecond / 4);
-  EXPECT_EQ(losses().missed.count, losses().dropped - unread);
-  EXPECT_EQ(losses().missed.domid, 7);
+  EXPECT_EQ(losses().missed_by_guests.count, losses().dropped - unread);
+  EXPECT_EQ(losses().missed_by_guests.domid, 7);
+  EXPECT_EQ(losses().missed.count, 0U);
   EXPECT_THAT(observer.warnings, Contains(HasSubstr("memory quota exceeded")));
 }
 
@@ -213,7 +214,7 @@ TEST_F(SlowWatcher, A14_Dom0WatcherThatReadsThrottlesDom0WritersAndLosesNothing)
   for (int i = 0; i < 10'000; ++i) {
     for (; dom0.is_backed_up(); ++read) {
       read_one(watcher);
-      advance(kSecond / 2);
+      advance(kSecond / 4);
       server.end_of_pass();
     }
     ASSERT_EQ(write(dom0, fmt::format("/shared/{}/{}", i % 100, long_name(i)), ""), "OK");
@@ -235,7 +236,68 @@ TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit
   EXPECT_EQ(take(kernel).front(), "event /shared/devices t");
   EXPECT_GT(losses().missed.count, 3000U);
   EXPECT_THAT(control({"vxs-status"}), HasSubstr("missed-events-watcher: dom0 connection 77\n"));
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("it has stopped reading")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("reached the limit of 1024 KiB")));
+}
+
+TEST_F(SlowWatcher, A14_NewClientsWaitForACongestedWatcherButNotForLong) {
+  auto& watcher = watching(connect());
+  flood(dom0, "/shared/devices", 3000);
+  auto& newcomer = connect();
+  for (int i = 0; i < 4; ++i) {
+    ASSERT_TRUE(newcomer.is_backed_up());
+    read_one(watcher);
+    advance(kSecond / 2);
+  }
+  EXPECT_FALSE(newcomer.is_backed_up());
+  EXPECT_FALSE(dom0.is_backed_up());
+}
+
+TEST_F(SlowWatcher, G5_GuestThatReadsJustInTimeStopsThrottlingItsDriverDomain) {
+  auto& frontend = watching(make_guest(6));
+  int written = 0;
+  const auto writes_until_throttled = [&] {
+    int count = 0;
+    while (count < 200 && write_if_ready(guest, fmt::format("/shared/{}", written++ % 200), ""))
+      ++count;
+    for (int tick = 0; tick < 3; ++tick) advance(kSecond / 4);
+    (void)take(frontend);
+    return count;
+  };
+  EXPECT_EQ(writes_until_throttled(), 20);
+  EXPECT_EQ(writes_until_throttled(), 20);
+  for (int i = 0; i < 20; ++i) ASSERT_EQ(writes_until_throttled(), 200);
+}
+
+TEST_F(SlowWatcher, G5_GuestCannotRaiseAnAlertWithItsOwnWatches) {
+  auto& hostile = make_guest(6);
+  for (int i = 0; i < 20; ++i) {
+    ASSERT_EQ(watch(hostile, "/shared", std::to_string(i) + std::string(3000, 't')), "OK");
+  }
+  for (int i = 0; i < 10; ++i) ASSERT_EQ(write(guest, fmt::format("/shared/{}", i), ""), "OK");
+  EXPECT_GT(losses().coalesced, 0U);
+  EXPECT_EQ(losses().floods.count, 0U) << "the writer is not to blame";
+
+  (void)take(hostile);
+  set_quota(6, "memory", level(hostile, Quota::kMemory).now + 10'000);
+  ASSERT_EQ(write(hostile, "/shared/own", ""), "OK");
+  advance(kSecond / 4);
+  EXPECT_GT(losses().dropped, 0U);
+  EXPECT_EQ(losses().missed_by_guests.count, 0U);
+}
+
+TEST_F(SlowWatcher, D15_EventsFromBeforeARestartExpire) {
+  daemon::SessionStream& output = new_output();
+  {
+    daemon::Outbox earlier;
+    earlier.attach(output, 0, 0);
+    for (int i = 0; i < 40; ++i) ASSERT_TRUE(earlier.append_event("/" + long_name(i), "t", {}));
+  }
+  domains.apply(store::DomainKnown{.domid = 7});
+  auto& driver = server.add_connection(
+      {.id = 99, .caller = {.domid = 7, .privileged = false}, .command = {}, .ring = true});
+  driver.outbox.attach(output, 0, clock.now_us);
+  advance(21 * kSecond);
+  EXPECT_EQ(losses().expired, 40U);
 }
 
 TEST_F(SlowWatcher, A14_ClosingTheWatcherReleasesWriters) {

@@ -105,9 +105,8 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
   void play_round(int round) {
     const bool bulk = round % 6 == 2;
     const bool small_quota = round % 6 == 4;
-    // Events that survive a restart are not coalesced, so a restart uses up the memory limits that
-    // these two kinds of round test.
-    const bool kills = !bulk && !small_quota && chance(70);
+    // Events that survive a restart are not coalesced, so at the queue limit they displace others.
+    const bool kills = !bulk && chance(70);
     const bool time_jumps = !bulk && chance(50);
     bulk_ = bulk;
     ASSERT_TRUE(run->server.lifecycle().set_quota(kDriver, config::Quota::kMemory,

@@ -254,6 +254,22 @@ TEST_F(SavedRingBytes, WhoHasMostOnItsWayIsLeftOutFirst) {
   EXPECT_EQ(daemon::test::find_slot(*again, 2), nullptr);
 }
 
+TEST_F(SavedRingBytes, UnreadEventsAreDroppedBeforeAnyRingIsLeftOut) {
+  const auto area = make_area();
+  auto& slot = daemon::test::open_slot(*area, 1, daemon::SessionKind::kRing);
+  const std::string event =
+      RingGuest::frame(wire::kWatchEvent, zstrings({"/a", std::string(3000, 't')}));
+  const std::string reply = RingGuest::frame(wire::kRead, "value");
+  ASSERT_TRUE(slot.output().append(event + event + reply + event + event));
+  slot.publish({.out_end = slot.output().end()});
+  slot.finish_send(1024);
+  const auto saved = daemon::save_rings(*area, 10'000);
+  EXPECT_EQ(saved.lost_events, 1U);
+  const auto again = make_area();
+  ASSERT_EQ(daemon::restore_rings(saved.bytes, *again), 1U);
+  EXPECT_EQ(daemon::test::find_slot(*again, 1)->sendable(), event.substr(1024) + reply);
+}
+
 TEST_F(SavedRingBytes, GuestsCannotDisplaceDom0) {
   const auto area = make_area();
   for (ConnectionId connection = 1; connection <= 6; ++connection) {
