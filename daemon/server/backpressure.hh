@@ -79,7 +79,7 @@ class Backpressure {
   void tick();
   /// Call it for each new or resumed connection.
   void connected(Connection& client);
-  /// Call it when a connection's output is discarded, and before the connection is destroyed.
+  /// Call it before a connection is destroyed.
   void forget(Connection& watcher);
 
   void set_watch_event_us(std::int64_t timeout) noexcept { watch_event_us_ = timeout; }

@@ -147,7 +147,6 @@ void Delivery::take_dirty_rings(std::vector<Connection*>& out) {
 void Delivery::drop_output(Connection& connection) {
   connection.pending = 0;
   connection.outbox.clear();
-  backpressure_.forget(connection);
   if (connection.waiting) {
     connection.waiting = false;
     std::erase(waiting_, &connection);

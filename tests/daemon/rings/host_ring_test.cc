@@ -104,7 +104,7 @@ TEST_P(RingOutOfMemory, EventsAreDroppedAndCounted) {
   EXPECT_EQ(read(watcher, "/a/0"), "1");
   EXPECT_GT(losses.dropped, 0U);
   EXPECT_EQ(losses.dropped + events[watcher].size(), kWrites);
-  EXPECT_EQ(losses.missed.count, losses.dropped);
+  EXPECT_EQ((GetParam() == 0 ? losses.missed : losses.missed_by_guests).count, losses.dropped);
   EXPECT_THAT(run->observer.said, Contains(HasSubstr("no memory")));
   events.clear();
   EXPECT_EQ(write(2, "/a/later", "1"), "OK");

@@ -215,7 +215,7 @@ TEST_P(WaitingGuest, WithoutASlotItsEventsAreCountedUntilOneIsFree) {
   open(std::move(area));
   EXPECT_EQ(write(0, "/a/1", "1"), "OK");
   EXPECT_EQ(losses().dropped, 1U);
-  EXPECT_EQ(losses().missed.count, 1U);
+  EXPECT_EQ(losses().missed_by_guests.count, 1U);
   EXPECT_THAT(run->observer.said, Contains(HasSubstr("no memory or connection slot")));
   advance(1);
   EXPECT_EQ(write(0, "/a/2", "1"), "OK");
