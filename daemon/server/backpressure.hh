@@ -58,6 +58,8 @@ class Backpressure {
   /// Coalesces queued events where necessary. Returns whether `watcher` may be given another event
   /// of `bytes` bytes from `source`. Amortised cost: proportional to `bytes`.
   [[nodiscard]] bool make_room(Connection& watcher, EventSource source, std::size_t bytes);
+  /// Counts an event that was merged into the replacement of an earlier flood.
+  void count_coalesced() noexcept { ++losses_.coalesced; }
   /// Counts and logs an event for which make_room() failed.
   void dropped(Connection& watcher, EventSource source);
   /// Counts and logs an event that does not fit into a message (B9).

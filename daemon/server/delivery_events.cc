@@ -31,19 +31,17 @@ void Delivery::send_event(Connection& watcher, const store::Watch& watch, std::s
       .queued_us = watcher.account ? clock_.monotonic_us() : 0,  // only guests' events expire
       .own = &watcher == requester_};
   Outbox& outbox = watcher.outbox;
+  const Outbox::Merged merged = outbox.merge_event(path, watch.token, options);
+  if (merged == Outbox::Merged::kAncestor) backpressure_.count_coalesced();
+  if (merged != Outbox::Merged::kNo) return;
   if (!backpressure_.make_room(watcher, source, protocol::kHeaderSize + payload_size)) {
-    if (!outbox.merge_event(path, watch.token, options)) backpressure_.dropped(watcher, source);
-    return;
+    return backpressure_.dropped(watcher, source);
   }
-  const std::uint64_t merged = outbox.event_counts().merged;
-  if (outbox.append_event(path, watch.token, options)) {
-    ++events_;
-    backpressure_.queued(watcher, requester_, cause_);
-    mark_waiting(watcher, options.required);
-    mark_dirty(watcher);
-  } else if (outbox.event_counts().merged == merged) {
-    backpressure_.out_of_memory(watcher);
-  }
+  if (!outbox.append_event(path, watch.token, options)) return backpressure_.out_of_memory(watcher);
+  ++events_;
+  backpressure_.queued(watcher, requester_, cause_);
+  mark_waiting(watcher, options.required);
+  mark_dirty(watcher);
 }
 
 EventSource Delivery::source_of(const store::Origin& origin) const noexcept {

@@ -30,6 +30,11 @@ std::string event_payload(std::string_view path, std::string_view token) {
   return payload;
 }
 
+/// The merge index's key for the replacement of a watch's events. No payload begins with a NUL.
+std::string replacement_key(std::string_view watch_path, std::string_view token) {
+  return '\0' + event_payload(watch_path, token);
+}
+
 /// Splits an event's payload into the path and the rest, which begins with the path's NUL.
 std::pair<std::string_view, std::string_view> split_event(std::string_view payload) {
   const std::size_t nul = std::min(payload.find('\0'), payload.size());
@@ -118,16 +123,16 @@ void Outbox::settle(Message& message) {
   if (guest->second == 0) bytes_by_guest_.erase(guest);
 }
 
-void Outbox::add_to_index(Message& message, std::string payload) {
-  const auto [entry, added] =
-      merge_index_.try_emplace({message.source, std::move(payload)}, message.first);
+void Outbox::add_to_index(Message& message, std::string key, std::string_view ancestor) {
+  const auto [entry, added] = merge_index_.try_emplace(
+      {message.source, std::move(key)}, IndexEntry{message.first, std::string(ancestor)});
   message.entry = entry;
   message.indexed = added;
 }
 
 void Outbox::remove_from_index(Message& message) {
   if (!message.indexed) return;
-  message.first = message.entry->second;
+  message.first = message.latest();
   merge_index_.erase(message.entry);
   message.indexed = false;
 }
@@ -198,19 +203,30 @@ bool Outbox::may_merge(const EventOptions& options) const noexcept {
   return options.merge && (options.required != 0 || marks_.empty());
 }
 
-bool Outbox::merge_event(std::string_view path, std::string_view token,
-                         const EventOptions& options) {
-  if (!may_merge(options) || merge_index_.empty()) return false;
-  const auto entry = merge_index_.find({options.source, event_payload(path, token)});
-  if (entry == merge_index_.end()) return false;
-  entry->second.merge({options.queued_us, options.watch_path_size});
-  ++counts_.merged;
-  return true;
+Outbox::Merged Outbox::merge_event(std::string_view path, std::string_view token,
+                                   const EventOptions& options) {
+  if (!may_merge(options) || merge_index_.empty()) return Merged::kNo;
+  const Firing firing{options.queued_us, options.watch_path_size};
+  auto entry = merge_index_.find({options.source, event_payload(path, token)});
+  if (entry != merge_index_.end()) {
+    entry->second.firing.merge(firing);
+    ++counts_.merged;
+    return Merged::kIdentical;
+  }
+  if (options.source == kHostSource) return Merged::kNo;
+  entry = merge_index_.find(
+      {options.source, replacement_key(path.substr(0, options.watch_path_size), token)});
+  if (entry == merge_index_.end()) return Merged::kNo;
+  const std::string& ancestor = entry->second.ancestor;
+  if (protocol::common_ancestor(ancestor, path) != ancestor) return Merged::kNo;
+  entry->second.firing.merge(firing);
+  ++counts_.coalesced;
+  return Merged::kAncestor;
 }
 
 bool Outbox::append_event(std::string_view path, std::string_view token,
                           const EventOptions& options) {
-  if (bytes_ == nullptr || merge_event(path, token, options)) return false;
+  if (bytes_ == nullptr) return false;
   std::string payload = event_payload(path, token);
   if (!append(event_header(payload.size()), payload, options.required)) return false;
   Message message{.end = end_,
@@ -291,12 +307,21 @@ Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
   std::size_t most_per_watch = 0;
   for (const auto& [watch, group] : groups) {
     most_per_watch = std::max(most_per_watch, group.count);
-    if (group.ancestor != split_event(payload_of(messages_[group.first])).first) {
+    if (group.count == 1) continue;
+    Message& first = messages_[group.first];
+    const auto& [source, watch_path, tail] = watch;
+    remove_from_index(first);
+    add_to_index(first, replacement_key(watch_path, tail.substr(1, tail.size() - 2)),
+                 group.ancestor);
+    if (group.ancestor != split_event(payload_of(first)).first) {
       edits.push_back({.index = group.first, .path_size = group.ancestor.size()});
     }
   }
   std::ranges::sort(edits, {}, &Edit::index);
-  if (!rewrite(edits)) return {};
+  if (!rewrite(edits)) {
+    for (const auto& [watch, group] : groups) remove_from_index(messages_[group.first]);
+    return {};
+  }
   counts_.coalesced += edits.size();
   return {.events = edits.size(), .most_per_watch = most_per_watch};
 }
@@ -355,7 +380,6 @@ bool Outbox::rewrite(std::span<const Edit> edits) {
       const auto size = static_cast<std::uint32_t>(message.end - new_begin);
       count_bytes(message, std::int64_t{size} - message.size);
       message.size = size;
-      remove_from_index(message);
     }
     if (kept != index) messages_[kept] = std::move(message);
     ++kept;

@@ -87,12 +87,18 @@ class Outbox {
     /// The watcher's own request fired the event.
     bool own = false;
   };
-  /// Appends a watch event. Returns false if it was merged instead, or if there is no memory.
-  bool append_event(std::string_view path, std::string_view token, const EventOptions& options);
-  /// Merges the event into an identical queued one (D14), if there is one. Events from different
-  /// sources never merge, so coalescing one source's events cannot affect another's.
-  [[nodiscard]] bool merge_event(std::string_view path, std::string_view token,
-                                 const EventOptions& options);
+  enum class Merged : std::uint8_t {
+    kNo,
+    kIdentical,  ///< into an identical event (D14)
+    kAncestor,   ///< into the replacement that coalesce() left for this guest and watch
+  };
+  /// Merges an event into a queued one, if possible. Events from different sources never merge, so
+  /// coalescing one source's events cannot affect another's.
+  [[nodiscard]] Merged merge_event(std::string_view path, std::string_view token,
+                                   const EventOptions& options);
+  /// Appends an event that could not be merged. Returns false if there is no memory.
+  [[nodiscard]] bool append_event(std::string_view path, std::string_view token,
+                                  const EventOptions& options);
 
   /// Keeps a guest's request outstanding until everything queued so far has been sent (G5).
   void hold(const Cause& request, std::int64_t now_us);
@@ -215,9 +221,13 @@ class Outbox {
       watch_path_size = std::max(watch_path_size, other.watch_path_size);
     }
   };
-  /// The key is the source and payload of a queued event. Ordered, because guests choose the
-  /// payloads and could make all their hashes collide.
-  using MergeIndex = std::map<std::pair<EventSource, std::string>, Firing>;
+  struct IndexEntry {
+    Firing firing;
+    std::string ancestor{};  ///< the path of a replacement; empty for other events
+  };
+  /// The key is the source and payload of a queued event; for a replacement, it names the watch
+  /// instead. Ordered, because guests choose the payloads and could make all their hashes collide.
+  using MergeIndex = std::map<std::pair<EventSource, std::string>, IndexEntry>;
   /// An unsent event, or an unsent reply that is charged or has a cause.
   struct Message {
     std::uint64_t end = 0;
@@ -234,7 +244,7 @@ class Outbox {
     Cause cause{};
 
     [[nodiscard]] std::uint64_t begin() const noexcept { return end - size; }
-    [[nodiscard]] Firing& latest() noexcept { return indexed ? entry->second : first; }
+    [[nodiscard]] Firing& latest() noexcept { return indexed ? entry->second.firing : first; }
   };
   /// Shortens the path of the event messages_[index] to `path_size` bytes. 0 removes the event.
   struct Edit {
@@ -257,7 +267,7 @@ class Outbox {
   void count_bytes(const Message& message, std::int64_t bytes);
   /// Removes a message from coalescible_bytes().
   void settle(Message& message);
-  void add_to_index(Message& message, std::string payload);
+  void add_to_index(Message& message, std::string key, std::string_view ancestor = {});
   void remove_from_index(Message& message);
   /// Applies `edits`, which are sorted by index, in one crash-safe step. Returns false, with
   /// nothing changed, if there is no memory.

@@ -17,7 +17,11 @@ inline daemon::SessionStream& new_output() {
 class AttachedOutbox final : public daemon::Outbox {
  public:
   AttachedOutbox() { attach(new_output(), 0, 0); }
-  using Outbox::append_event;
+  // Returns false if the event was merged or could not be stored.
+  bool append_event(std::string_view path, std::string_view token, const EventOptions& options) {
+    return merge_event(path, token, options) == Merged::kNo &&
+           Outbox::append_event(path, token, options);
+  }
   // An event that depends on the record `required`, when those up to `safe` are safe.
   bool append_event(std::string_view path, std::string_view token, bool merge, Seq required,
                     Seq safe) {

@@ -153,12 +153,19 @@ TEST_F(SlowWatcher, G5_SustainedFloodIsCoalescedEvenIfTheWatcherKeepsUp) {
   EXPECT_EQ(events_of_a_burst(), 200U);
 }
 
-TEST_F(SlowWatcher, G5_CoalescingDoesNotEndTheThrottling) {
+TEST_F(SlowWatcher, G5_QueuedReplacementAbsorbsTheRestOfTheFlood) {
   auto& watcher = watching(connect());
-  for (int i = 0; i < 20; ++i) flood(guest, "/shared/front", 300);
-  EXPECT_FALSE(guest.ready());
-  (void)take(watcher);
-  EXPECT_TRUE(guest.ready());
+  for (int i = 0; i < 5; ++i) flood(guest, "/shared/front", 300);
+  EXPECT_EQ(level(guest, Quota::kOutstanding).now, 1U) << "coalescing does not release the request";
+  ASSERT_EQ(write(guest, "/shared/frontier", ""), "OK");
+  ASSERT_EQ(write(dom0, "/shared/front/dom0", ""), "OK");
+  Texts events = take(watcher);
+  events.erase(events.begin() + 1);  // the event that triggered the coalescing
+  EXPECT_THAT(events, ElementsAre("event /shared/front t", "event /shared/frontier t",
+                                  "event /shared/front/dom0 t"));
+  EXPECT_EQ(losses().coalesced + watcher.outbox.event_counts().merged, 5 * 300U - 1);
+  ASSERT_EQ(write(guest, "/shared/front/later", ""), "OK");
+  EXPECT_THAT(take(watcher), ElementsAre("event /shared/front/later t"));
 }
 
 TEST_F(SlowWatcher, G6_OtherClientsEventsDoNotBlockTheWatchersRequests) {
