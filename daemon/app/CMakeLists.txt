@@ -1,6 +1,6 @@
 vxs_library(vxs_app
   SOURCES checkpointer.cc checkpoints.cc daemon.cc daemon_connections.cc daemon_quorum.cc daemon_serve.cc daemon_update.cc
-    former_configuration.cc history_line.cc host.cc initial_tree.cc journal_end.cc listener.cc log_commands.cc
+    former_configuration.cc history_line.cc host.cc incident_file.cc initial_tree.cc journal_end.cc listener.cc log_commands.cc
     own_directories.cc own_env.cc poison_bundles.cc reconfigure.cc recovery.cc start_times.cc
   LINK vxs_update vxs_transport vxs_hypervisor vxs_server vxs_history_thread vxs_history_reader vxs_journal vxs_config vxs_process vxs_logging)
 vxs_executable(vxenstored SOURCES main.cc own_note.cc LINK vxs_app vxs_supervisor)

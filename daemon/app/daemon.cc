@@ -76,6 +76,16 @@ std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
   return text;
 }
 
+/// The lines of CONTROL vxs-status about the connection slots that rings can use. Socket clients
+/// can occupy those slots too.
+std::string ring_slot_status(const SessionArea& area) {
+  const std::uint32_t below_limit =
+      area.ring_limit() - std::min(area.ring_count(), area.ring_limit());
+  return fmt::format("rings: {}\nring-limit: {}\nfree-ring-slots: {}\n", area.ring_count(),
+                     area.ring_limit(),
+                     std::min(below_limit, area.slot_count() - area.open_count()));
+}
+
 /// CONTROL vxs-history: gives the history thread an order, or says how far one is.
 ControlResult order_history(HistoryThread* history, ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::Error::kInval);
@@ -100,6 +110,7 @@ Daemon::Daemon(const config::Config& config, Listener& listener, JournalLoss::En
       trace_(config.log_dir),
       observer_(trace_, clock_),
       poison_(directories_.env(), config.state_dir + "/poison"),
+      incidents_(config.socket_path),
       domains_(config.store_domid, config.quotas, config.control_domid),
       wake_(loop_, [this] { server_->wake(); }),
       journal_loss_(std::move(end), supervisor),
@@ -296,6 +307,7 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
   server_ =
       std::make_unique<Server>(options, journal(), clock_, *recovered_.head, domains_, observer_,
                                Xen{.hypervisor = hypervisor_.get(), .rings = rings_.get()});
+  server_->delivery().backpressure().restore_losses(incidents_.load());
   server_->delivery().set_long_directories(config_.long_directories);
   checkpoints_ = std::make_unique<Checkpoints>(
       Checkpoints::World{.config = config_,
@@ -408,7 +420,10 @@ void Daemon::add_control_commands() {
                                         : config_.keep_connections ? "none"
                                                                    : "not wanted");
     text += fmt::format("stopped-by-quota: {}\n", named(stopped_by_quota(server_->accounts())));
-    if (rings_) text += ring_status(*rings_, server_->lifecycle(), domains_);
+    if (rings_) {
+      text += ring_status(*rings_, server_->lifecycle(), domains_);
+      text += ring_slot_status(sessions_->area());
+    }
     if (grant_) text += fmt::format("grant-left-ms: {}\n", grant_->left_us() / 1000);
     text += fmt::format("trace: {}\ntrace-lines-lost: {}\n",
                         trace_.is_open() ? trace_.file() : "off", trace_.lost_lines());

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "daemon/app/checkpoints.hh"
+#include "daemon/app/incident_file.hh"
 #include "daemon/app/journal_end.hh"
 #include "daemon/app/listener.hh"
 #include "daemon/app/own_directories.hh"
@@ -104,7 +105,7 @@ class Daemon {
   void write_journal_anew();
   void checkpoint_written(Seq seq);
   /// Waits until all records are safe, and sends what depended on them. False: some are not safe in
-  /// time.
+  /// time. Also saves the incidents, because it precedes every update and stop.
   [[nodiscard]] bool answer_all();
   /// Tells the supervisor that the daemon does not hang.
   void say_alive() {
@@ -149,6 +150,7 @@ class Daemon {
   logging::TraceFile trace_;
   LogObserver observer_;
   PoisonBundles poison_;
+  IncidentFile incidents_;
   Domains domains_;
   EventLoop loop_;
   std::vector<Interest> signals_;

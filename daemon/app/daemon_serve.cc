@@ -115,6 +115,7 @@ void Daemon::housekeeping(Interest& move_bases) {
   // Guests may wait for the room that records take until history has them.
   if (history_ && server_->accounts().journal_is_short()) history_->publish_soon();
   checkpoints_->start_if_due();
+  incidents_.save_if_due(server_->delivery().backpressure().losses(), clock_.monotonic_us());
   chores_due_ = true;
 }
 
@@ -257,6 +258,7 @@ bool Daemon::answer_all() {
     if (grant_) take_grant();
   }
   end_pass();
+  incidents_.save(server_->delivery().backpressure().losses());
   return journal().safe_seq() == journal().last_seq();
 }
 

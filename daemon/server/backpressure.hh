@@ -14,6 +14,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "daemon/host/logging/rate_limiter.hh"
 #include "daemon/server/clock.hh"
@@ -23,7 +24,8 @@
 
 namespace vxs::daemon {
 
-/// Events that were not delivered as fired, since the process started. For `CONTROL vxs-status`.
+/// Events that were not delivered as fired, for `CONTROL vxs-status`. The three counters start at
+/// zero in each process; the incidents are restored after a restart.
 struct EventLosses {
   std::uint64_t expired = 0;    ///< left unread by a guest (D15)
   std::uint64_t dropped = 0;    ///< too long (B9), over the watcher's limit (D16), or no memory
@@ -85,6 +87,8 @@ class Backpressure {
   void forget(Connection& watcher);
 
   void set_watch_event_us(std::int64_t timeout) noexcept { watch_event_us_ = timeout; }
+  /// Continues from the losses of the previous process. Call it before the first event.
+  void restore_losses(EventLosses losses) noexcept { losses_ = std::move(losses); }
   [[nodiscard]] const EventLosses& losses() const noexcept { return losses_; }
 
  private:

@@ -112,10 +112,12 @@ void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
   }
   SessionSlot* const slot = sessions_.add(peer, number);
   if (slot == nullptr) {
-    warn(
-        Repeated::kNoRoom,
-        fmt::format("refusing a client (pid {}): there is no room or memory for one more beside {}",
-                    peer.pid, clients_.size()));
+    const SessionArea& area = sessions_.area();
+    warn(Repeated::kNoRoom,
+         fmt::format("cannot accept a client (pid {}): {} ({} socket clients, {} rings, {} slots "
+                     "in total). hint: close idle clients or shut down a domain",
+                     peer.pid, sessions_.has_room() ? "out of memory" : "no free connection slot",
+                     clients_.size(), area.ring_count(), area.slot_count()));
     sessions_.refuse(number, std::move(fd));
     return;
   }

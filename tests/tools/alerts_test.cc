@@ -59,11 +59,23 @@ Survey crashed_at(std::int64_t time_us, bool down = false) {
   });
 }
 
-Survey missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0) {
-  return host_with({{"missed-events", "3"},
-                    {"missed-events-time-us", std::to_string(time_us)},
-                    {"missed-events-watcher", watcher},
-                    {"missed-events-domid", std::to_string(domid)}});
+/// Adds an incident of a dom0 watcher, or of guest `domid`, to `survey`.
+Survey missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
+                 Survey survey = host_with({})) {
+  const std::string key = domid == 0 ? "missed-events" : "guest-missed-events";
+  survey.daemon->insert(survey.daemon->end(), {{key, "3"},
+                                               {key + "-time-us", std::to_string(time_us)},
+                                               {key + "-watcher", watcher},
+                                               {key + "-domid", std::to_string(domid)}});
+  return survey;
+}
+
+Survey missed_by_both() { return missed_at(kNowUs, "dom4", 4, missed_at(kJustRecentUs, "dom0")); }
+
+Survey with_ring_slots(int rings, int free) {
+  return host_with({{"rings", std::to_string(rings)},
+                    {"ring-limit", "100"},
+                    {"free-ring-slots", std::to_string(free)}});
 }
 
 Survey flooded_at(std::int64_t time_us) {
@@ -112,6 +124,13 @@ std::vector<Scenario> scenarios() {
       {"unattached guests", host_with({{"unserved-rings", "2"}}), {"guest-rings-unserved"}},
       {"missed events", missed_at(kJustRecentUs, "dom0"), {"events-missed"}},
       {"old missed events", missed_at(kTooOldUs, "dom0")},
+      {"events missed by a guest", missed_at(kJustRecentUs, "dom4", 4), {"events-missed"}},
+      {"old events missed by a guest", missed_at(kTooOldUs, "dom4", 4)},
+      {"events missed by dom0 and a guest", missed_by_both(), {"events-missed"}},
+      {"enough ring slots", with_ring_slots(89, 11)},
+      {"few ring slots", with_ring_slots(90, 10), {"ring-slots-low"}},
+      {"no ring slots", with_ring_slots(100, 0), {"ring-slots-low"}},
+      {"ring slots used by clients", with_ring_slots(30, 2), {"ring-slots-low"}},
       {"flood", flooded_at(kJustRecentUs), {"event-flood"}},
       {"old flood", flooded_at(kTooOldUs)},
       {"guest that does not read",
@@ -253,6 +272,38 @@ TEST(WatchEventProblems, TheAdviceDependsOnTheWatcher) {
   EXPECT_FALSE(flood.urgent());
   EXPECT_THAT(flood.what, testing::ContainsRegex("^Domain 9 flooded dom4 .* 2023-11-1"));
   EXPECT_THAT(flood.advice, HasSubstr("vxs top"));
+}
+
+TEST(WatchEventProblems, HostAndGuestLossesAreSeparateProblemsAndBothAreCounted) {
+  const auto problems = tools::find_troubles(missed_by_both());
+  ASSERT_EQ(problems.size(), 2U);
+  EXPECT_THAT(problems[0].what, HasSubstr("to dom0"));
+  EXPECT_THAT(problems[1].what, HasSubstr("to dom4"));
+  // Prometheus rejects two samples with the same labels.
+  const std::string metrics = tools::metrics_text(missed_by_both());
+  EXPECT_THAT(metrics, HasSubstr(R"({problem="events-missed",watchers="host"} 1)"));
+  EXPECT_THAT(metrics, HasSubstr(R"({problem="events-missed",watchers="guest"} 1)"));
+  EXPECT_THAT(metrics, HasSubstr("\nvxenstored_missed_watch_events_total 6\n"));
+}
+
+TEST(RingProblems, AnUnservedGuestIsOnlyAWarning) {
+  const auto problem =
+      tools::find_troubles(host_with({{"unserved-rings", "1"}, {"unserved-rings-domains", "dom5"}}))
+          .at(0);
+  EXPECT_EQ(problem.kind.severity, tools::Severity::kWarning);
+  EXPECT_THAT(problem.what, HasSubstr("(dom5) has been unable to use Xenstore since"));
+}
+
+TEST(DaemonDown, OnlyAnAbsentDaemonIsToBeStarted) {
+  const auto advice = [](const std::string& error) {
+    Survey survey = host_with({});
+    survey.location.socket = "/s";
+    survey.daemon = tl::make_unexpected(error);
+    return tools::find_troubles(survey).at(0).advice;
+  };
+  EXPECT_THAT(advice("no daemon answers at /s: Connection refused"), HasSubstr("systemctl start"));
+  EXPECT_THAT(advice("the daemon at /s did not answer within 5 s"),
+              testing::Not(HasSubstr("systemctl")));
 }
 
 TEST(WatchEventProblems, AllCountersAreExportedAndMissingOnesAreZero) {

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "daemon/host/process/crash_record.hh"
 #include "tests/support/contents.hh"
@@ -104,7 +105,7 @@ class Health : public testing::Test {
     const auto status = nlohmann::json::parse(run.out);
     for (const auto& trouble : status.at("troubles")) {
       if (trouble.at("problem") != kind) continue;
-      EXPECT_NE(run.exit_code, 0) << run.out;
+      EXPECT_EQ(run.exit_code, kind == "guest-rings-unserved" ? 0 : 1) << run.out;
       EXPECT_TRUE(trouble.at("time").is_string()) << run.out;
       return trouble;
     }
@@ -143,6 +144,18 @@ class Health : public testing::Test {
     guest.page().set(GuestPage::kReqProd, guest.page().get(GuestPage::kReqCons) + 5000);
     guest.notify();
     ASSERT_TRUE(guest.becomes(GuestPage::kError, 2));
+  }
+  /// Fills the event queue of a new client beyond its limit, and returns that client.
+  [[nodiscard]] support::WireClient overflow_a_client() const {
+    auto stopped = client();
+    EXPECT_EQ(stopped.call(support::kWatch, zstrings({"/busy", std::string(4000, 't')})).error(),
+              "");
+    auto dom0 = client();
+    for (int i = 0; i < 4500; ++i) {
+      const std::string path = "/busy/" + std::to_string(i / 100) + "/" + std::to_string(i);
+      EXPECT_EQ(dom0.call(support::kWrite, zstrings({path})).error(), "");
+    }
+    return stopped;
   }
   /// Disk space depends on the test machine, so those warnings are ignored.
   void expect_healthy() const {
@@ -238,8 +251,10 @@ TEST_F(Health, GuestRingsThatCannotBeAttachedAreReportedUntilTheyAreOrTheGuestIs
   }
   ASSERT_EQ(host_->terminate(), 0);
   host_->restart();
-  EXPECT_THAT(what("guest-rings-unserved"),
-              ContainsRegex("^2 running guests .dom3 dom7. .* since 2.*cannot map"));
+  EXPECT_THAT(
+      what("guest-rings-unserved"),
+      ContainsRegex(
+          "^2 running guests .dom3 dom7. have been unable to use Xenstore since 2.*cannot map"));
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_unserved_guest_rings 2\n"));
   ASSERT_TRUE(machine_.machine().set_granted(3, true));
   machine_.destroy(7);
@@ -249,16 +264,70 @@ TEST_F(Health, GuestRingsThatCannotBeAttachedAreReportedUntilTheyAreOrTheGuestIs
 
 TEST_F(Health, ReportsADom0ClientThatReachedItsQueueLimit) {
   start();
-  auto stopped = client();
-  ASSERT_EQ(stopped.call(support::kWatch, zstrings({"/busy", std::string(4000, 't')})).error(), "");
-  auto dom0 = client();
-  for (int i = 0; i < 4500; ++i) {
-    const std::string path = "/busy/" + std::to_string(i / 100) + "/" + std::to_string(i);
-    ASSERT_EQ(dom0.call(support::kWrite, zstrings({path})).error(), "");
-  }
+  auto stopped = overflow_a_client();
   EXPECT_THAT(problem("events-missed").dump(), HasSubstr("pid " + std::to_string(::getpid())));
   EXPECT_THAT(stopped.drain(), testing::Contains(testing::Field(&support::Event::path, "/busy")));
 }
+
+TEST_F(Health, MissedEventsAreStillReportedAfterAnUpdateARestartOrACrash) {
+  start({"-w", "update=60"});
+  std::string reported;
+  const auto miss_more_events = [&] {
+    (void)overflow_a_client();
+    const std::string now = what("events-missed");
+    EXPECT_NE(now, reported);
+    reported = now;
+  };
+  miss_more_events();
+  live_update(host_->socket_path());
+  EXPECT_EQ(what("events-missed"), reported);
+
+  miss_more_events();
+  ASSERT_EQ(host_->terminate(), 0);
+  host_->restart();
+  EXPECT_EQ(what("events-missed"), reported);
+
+  miss_more_events();
+  const std::string count = reported.substr(0, reported.find(' ') + 1);
+  ASSERT_TRUE(eventually(
+      [&] { return support::contents(host_->socket_path() + ".incidents").starts_with(count); }));
+  crash(SIGKILL);
+  EXPECT_EQ(what("events-missed"), reported);
+}
+
+// The sanitizers need more address space than the limit allows.
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN)
+TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
+  constexpr std::uint32_t kGuests = 223;  // 256 slots, less 32 reserved and dom0's ring
+  support::FakeMachine machine;
+  support::VxenstoredProcess host(
+      {.parent_dir = "/dev/shm",
+       .wrapper = {"/usr/bin/prlimit", "--as=48000000000", built_daemon() + "-supervise", "--"},
+       .machine = machine.dir()});
+  const auto status = [&] {
+    return run_vxs({"status", "--json"}, {{"XENSTORED_RUNDIR", host.dir()}, {"XENSTORED_PATH", ""}})
+        .out;
+  };
+  EXPECT_THAT(status(), testing::Not(HasSubstr("ring-slots-low")));
+  support::WireClient dom0(host.socket_path());
+  for (std::uint32_t domid = 1; domid <= kGuests + 1; ++domid) {
+    machine.create_domain(domid);
+    const FakeGuest guest(machine.machine(), domid);
+    EXPECT_EQ(dom0.call(support::kIntroduce, guest.introduction()).error(),
+              domid <= kGuests ? "" : "ENOSPC");
+  }
+  EXPECT_THAT(status(), ContainsRegex("No more domains .* 224 rings of at most 224"));
+
+  std::vector<support::WireClient> idle;
+  for (int i = 0; i < 32; ++i) idle.emplace_back(host.socket_path());
+  const std::string refused = status();
+  EXPECT_THAT(refused, ContainsRegex("closed the connection"));
+  EXPECT_THAT(refused, HasSubstr("close idle ones"));
+  EXPECT_THAT(refused, testing::Not(HasSubstr("systemctl")));
+  EXPECT_THAT(host.output(), ContainsRegex("cannot accept a client .*: no free connection slot"));
+  EXPECT_EQ(host.terminate(), 0);
+}
+#endif
 
 TEST_F(Health, GuestsThatBreakOrIgnoreTheirOwnRingsAreNotAHostProblem) {
   start({"-w", "watch-event=1", "--quota-soft", "memory=1000"});

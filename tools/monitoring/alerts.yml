@@ -14,7 +14,8 @@ groups:
           summary: vxenstored is not responding on {{ $labels.instance }}
           description: >-
             Running VMs continue, but none can be started, changed or stopped. See `journalctl -t
-            xenstored`. `vxs status` shows whether a stock daemon is serving instead.
+            xenstored`. `vxs status` shows whether the daemon is absent or unresponsive, or whether
+            a stock daemon is serving instead.
 
       - alert: XenstoreDaemonCrashed
         expr: vxenstored_problem{problem="daemon-crashed"} == 1
@@ -34,16 +35,6 @@ groups:
           description: >-
             Its ring is not served, so its backends cannot connect devices. `vxs status` shows the
             cause and the remedy.
-
-      - alert: XenstoreGuestRingsUnserved
-        expr: vxenstored_problem{problem="guest-rings-unserved"} == 1
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: Running guests on {{ $labels.instance }} cannot use Xenstore
-          description: >-
-            Their rings could not be attached after a daemon restart. `vxs status` lists the guests
-            and the cause.
 
       - alert: XenstoreEventsMissed
         expr: vxenstored_problem{problem="events-missed"} == 1
@@ -79,6 +70,26 @@ groups:
         annotations:
           summary: Xenstore on {{ $labels.instance }} cannot reach an etcd quorum
           description: Changes are not replicated, and clients of a shared store wait. Check etcd.
+
+      - alert: XenstoreGuestRingsUnserved
+        expr: vxenstored_problem{problem="guest-rings-unserved"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Running guests on {{ $labels.instance }} cannot use Xenstore
+          description: >-
+            Their rings could not be attached after a daemon restart. `vxs status` lists the guests
+            and the cause.
+
+      - alert: XenstoreRingSlotsLow
+        expr: vxenstored_problem{problem="ring-slots-low"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Xenstore on {{ $labels.instance }} has few or no connection slots for new domains
+          description: >-
+            Without a free slot, no domain can be started. `vxs status` shows the usage. Shut down
+            or migrate domains, or close idle clients.
 
       - alert: XenstoreEventFlood
         expr: vxenstored_problem{problem="event-flood"} == 1

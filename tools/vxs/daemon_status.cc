@@ -38,11 +38,16 @@ DaemonStatus parse(std::string_view text) {
   return status;
 }
 
+/// The start of each error that occurs although a process listens on `socket`.
+std::string listening_daemon(const std::string& socket) {
+  return fmt::format("the daemon at {} ", socket);
+}
+
 /// Why there is no answer within `patience`.
 std::string silence(const std::string& socket, std::chrono::milliseconds patience) {
   const auto grant = std::filesystem::path(socket).replace_filename("grant");
   std::error_code unseen;
-  return fmt::format("the daemon at {} did not answer within {} s{}", socket,
+  return fmt::format("{}did not answer within {} s{}", listening_daemon(socket),
                      std::chrono::duration_cast<std::chrono::seconds>(patience).count(),
                      std::filesystem::exists(grant, unseen)
                          ? ": without a quorum of etcd a shared store answers nobody, "
@@ -70,6 +75,10 @@ std::string another_daemon_at(const std::string& socket) {
   return fmt::format("another daemon serves at {}: it is no vxenstored", socket);
 }
 
+bool is_unresponsive_error(const std::string& error, const std::string& socket) {
+  return error.starts_with(listening_daemon(socket));
+}
+
 Answer ask_daemon_text(const std::string& socket, const std::string& command,
                        const std::string& arguments, std::chrono::milliseconds patience) {
   return ask(socket, patience, [socket, command, arguments](xs_handle* handle) -> Answer {
@@ -82,8 +91,13 @@ Answer ask_daemon_text(const std::string& socket, const std::string& command,
         text ? std::string_view(text.get()) == "OK" : errno == EINVAL || errno == ENOSYS;
     if (unknown) return tl::make_unexpected(another_daemon_at(socket));
     if (text) return std::string(text.get());
+    const int error = errno;
+    // libxenstore reports the end of the stream as EBADF.
+    if (error == EBADF || error == EPIPE || error == ECONNRESET) {
+      return tl::make_unexpected(listening_daemon(socket) + "closed the connection");
+    }
     return tl::make_unexpected(
-        fmt::format("the daemon at {} refused {}: {}", socket, command, std::strerror(errno)));
+        fmt::format("{}refused {}: {}", listening_daemon(socket), command, std::strerror(error)));
   });
 }
 

@@ -27,6 +27,10 @@ inline constexpr std::chrono::milliseconds kAnswerPatience{5000};
 /// The error of the questions below if the daemon that answers is a stock one.
 [[nodiscard]] std::string another_daemon_at(const std::string& socket);
 
+/// Whether `error`, from one of the queries below, shows that a process listens on `socket` but
+/// refused the request, closed the connection or did not reply.
+[[nodiscard]] bool is_unresponsive_error(const std::string& error, const std::string& socket);
+
 /// Asks the daemon at `socket`, for at most `patience`. Error: a sentence that says why there is no
 /// answer.
 [[nodiscard]] tl::expected<DaemonStatus, std::string> ask_daemon(

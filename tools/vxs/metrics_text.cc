@@ -53,8 +53,6 @@ constexpr std::array kCounters{
          "Watch events dropped because a queue was full."},
     Told{"coalesced-events", "coalesced_watch_events_total",
          "Watch events replaced by an event for a common ancestor."},
-    Told{"missed-events", "missed_watch_events_total",
-         "Watch events lost by dom0 or by a guest that reads its ring."},
     Told{"event-floods", "watch_event_floods_total", "Floods of watch events caused by guests."},
     Told{"refused-writes", "refused_writes_total",
          "Writes that failed because the journal did not take them."},
@@ -170,6 +168,13 @@ void add_daemon(Text& text, const Survey& survey, const DaemonStatus& daemon) {
   for (const Told& each : kCounters) {
     text.begin(each.metric, "counter", each.help);
     text.add(told_number(daemon, each.key));
+  }
+  text.begin("missed_watch_events_total", "counter",
+             "Watch events lost by dom0 or by a guest that reads its ring.");
+  text.add(told_number(daemon, "missed-events") + told_number(daemon, "guest-missed-events"));
+  if (told_number(daemon, "ring-limit") != 0) {
+    text.gauge("free_ring_slots", "Connection slots available to new domains. Absent without Xen.",
+               told_number(daemon, "free-ring-slots"));
   }
   add_process(text, told(daemon, "pid"));
   add_history(text, survey, daemon);

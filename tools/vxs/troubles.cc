@@ -43,7 +43,9 @@ class TroubleFinder {
     if (survey_.daemon) {
       check_host_ring(*survey_.daemon);
       check_guest_rings(*survey_.daemon);
-      check_missed_events(*survey_.daemon);
+      check_ring_slots(*survey_.daemon);
+      check_missed_events(*survey_.daemon, "missed-events", "host");
+      check_missed_events(*survey_.daemon, "guest-missed-events", "guest");
       check_event_floods(*survey_.daemon);
       look_at_journal(*survey_.daemon);
       look_at_history(*survey_.daemon);
@@ -72,6 +74,11 @@ class TroubleFinder {
       add("daemon-down", error + ".",
           "The host has a store, but no history is written. To change to vxenstored, with "
           "all clients and guests: vxenstored-enable.");
+    } else if (is_unresponsive_error(error, survey_.location.socket)) {
+      add("daemon-down", error + ".",
+          "The daemon or its supervisor is running, and stopping it would disconnect all clients. "
+          "See `journalctl -t xenstored`. If the daemon cannot accept clients, close idle ones "
+          "(`ss -xp` lists them) or shut down a domain.");
     } else {
       add("daemon-down", error + ".",
           "Whatever asks Xenstore waits or fails until one does; guests go on running. Its log "
@@ -119,21 +126,40 @@ class TroubleFinder {
     if (count == 0) return;
     const std::int64_t since_us = status_time(daemon, "unserved-rings-time-us");
     add("guest-rings-unserved",
-        fmt::format("{} ({}) cannot use Xenstore since {}: {}.", count_of(count, "running guest"),
-                    told(daemon, "unserved-rings-domains"), whole_seconds(since_us),
+        fmt::format("{} ({}) {} been unable to use Xenstore since {}: {}.",
+                    count_of(count, "running guest"), told(daemon, "unserved-rings-domains"),
+                    count == 1 ? "has" : "have", whole_seconds(since_us),
                     told(daemon, "unserved-rings-cause")),
         "The daemon could not attach the ring after a restart, and retries every second. See "
-        "`journalctl -t xenstored`. If the error persists, restart the guest.",
+        "`journalctl -t xenstored`. A guest can cause this by revoking the grant of its ring page. "
+        "If the error persists, restart the guest.",
         since_us);
   }
 
+  void check_ring_slots(const DaemonStatus& daemon) {
+    const std::uint64_t limit = told_number(daemon, "ring-limit");
+    const std::uint64_t free = told_number(daemon, "free-ring-slots");
+    if (limit == 0 || free > limit / 10) return;
+    const std::uint64_t rings = told_number(daemon, "rings");
+    add("ring-slots-low",
+        fmt::format("{} can be started: the daemon has {} of at most {}{}.",
+                    free == 0 ? "No more domains" : "Only " + count_of(free, "more domain"),
+                    count_of(rings, "ring"), limit,
+                    rings + free < limit ? ", and socket clients use the other slots" : ""),
+        "Without a free connection slot, INTRODUCE fails with ENOSPC. Shut down or migrate "
+        "domains, or close idle clients. An address space limit (LimitAS) on the daemon reduces "
+        "the number of slots.");
+  }
+
+  /// Reports the incident whose status lines start with `key`, under the metric label `watchers`.
   /// The daemon does not count events here that a guest lost by not reading its own ring.
-  void check_missed_events(const DaemonStatus& daemon) {
-    const std::uint64_t count = told_number(daemon, "missed-events");
-    const std::int64_t time_us = status_time(daemon, "missed-events-time-us");
+  void check_missed_events(const DaemonStatus& daemon, const std::string& key,
+                           const std::string& watchers) {
+    const std::uint64_t count = told_number(daemon, key);
+    const std::int64_t time_us = status_time(daemon, key + "-time-us");
     if (count == 0 || !is_recent(time_us)) return;
-    const std::string_view watcher = told(daemon, "missed-events-watcher");
-    const std::uint64_t domid = told_number(daemon, "missed-events-domid");
+    const std::string watcher(told(daemon, key + "-watcher"));
+    const std::uint64_t domid = told_number(daemon, key + "-domid");
     std::string advice;
     if (domid != survey_.location.control_domid && domid != survey_.location.store_domid) {
       advice = fmt::format(
@@ -151,6 +177,7 @@ class TroubleFinder {
         fmt::format("{} could not be delivered, last at {} to {}.", count_of(count, "watch event"),
                     whole_seconds(time_us), watcher),
         std::move(advice), time_us);
+    troubles_.back().labels = {{"watchers", watchers}};
   }
 
   void check_event_floods(const DaemonStatus& daemon) {
@@ -158,7 +185,7 @@ class TroubleFinder {
     const std::int64_t time_us = status_time(daemon, "event-flood-time-us");
     if (count == 0 || !is_recent(time_us)) return;
     add("event-flood",
-        fmt::format("Domain {} flooded {} with watch events at {} ({} since the daemon started).",
+        fmt::format("Domain {} flooded {} with watch events at {} ({} in total).",
                     told_number(daemon, "event-flood-domid"), told(daemon, "event-flood-watcher"),
                     whole_seconds(time_us), count_of(count, "flood")),
         "Only the events that this guest caused were coalesced. Run `vxs top` to see what it "

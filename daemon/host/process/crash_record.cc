@@ -1,15 +1,11 @@
 #include "daemon/host/process/crash_record.hh"
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include <cerrno>
-#include <cstdio>
 #include <sstream>
 
-#include "daemon/host/process/descriptor.hh"
+#include "daemon/host/process/replace_file.hh"
 #include "store/read_text.hh"
 
 namespace vxs::process {
@@ -35,19 +31,7 @@ tl::expected<void, int> record_crash(const std::string& path, std::int64_t time_
   }
   const std::string text = fmt::format("{} {} {} {} {}\n", record.total + 1, record.series + 1,
                                        record.first_us, time_us, cause);
-  const std::string temporary = path + ".tmp";
-  (void)::unlink(temporary.c_str());
-  const Descriptor file(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-  if (!file) return tl::unexpected(errno);
-  (void)::fchmod(file.get(), 0644);  // not confidential, and the umask may be 0077
-  errno = ENOSPC;                    // a short write does not set errno
-  if (::write(file.get(), text.data(), text.size()) == static_cast<ssize_t>(text.size()) &&
-      std::rename(temporary.c_str(), path.c_str()) == 0) {
-    return {};
-  }
-  const int error = errno;
-  (void)::unlink(temporary.c_str());
-  return tl::unexpected(error);
+  return replace_file(path, text);
 }
 
 }  // namespace vxs::process

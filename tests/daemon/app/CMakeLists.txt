@@ -16,6 +16,10 @@ vxs_test(daemon_poison_bundles_test
   SOURCES poison_bundles_test.cc
   LINK vxs_app vxs_test_support)
 
+vxs_test(daemon_incident_file_test
+  SOURCES incident_file_test.cc
+  LINK vxs_app vxs_test_support)
+
 vxs_test(daemon_reconfigure_test
   SOURCES reconfigure_test.cc
   LINK vxs_app vxs_test_support)
