@@ -207,21 +207,21 @@ Outbox::Merged Outbox::merge_event(std::string_view path, std::string_view token
                                    const EventOptions& options) {
   if (!may_merge(options) || merge_index_.empty()) return Merged::kNo;
   const Firing firing{options.queued_us, options.watch_path_size};
-  auto entry = merge_index_.find({options.source, event_payload(path, token)});
-  if (entry != merge_index_.end()) {
-    entry->second.firing.merge(firing);
-    ++counts_.merged;
-    return Merged::kIdentical;
+  if (options.source != kHostSource) {
+    const std::string_view watch_path = path.substr(0, options.watch_path_size);
+    const auto found = merge_index_.find({options.source, replacement_key(watch_path, token)});
+    if (found != merge_index_.end() &&
+        protocol::common_ancestor(found->second.ancestor, path) == found->second.ancestor) {
+      found->second.firing.merge(firing);
+      ++counts_.coalesced;
+      return Merged::kAncestor;
+    }
   }
-  if (options.source == kHostSource) return Merged::kNo;
-  entry = merge_index_.find(
-      {options.source, replacement_key(path.substr(0, options.watch_path_size), token)});
-  if (entry == merge_index_.end()) return Merged::kNo;
-  const std::string& ancestor = entry->second.ancestor;
-  if (protocol::common_ancestor(ancestor, path) != ancestor) return Merged::kNo;
-  entry->second.firing.merge(firing);
-  ++counts_.coalesced;
-  return Merged::kAncestor;
+  const auto found = merge_index_.find({options.source, event_payload(path, token)});
+  if (found == merge_index_.end()) return Merged::kNo;
+  found->second.firing.merge(firing);
+  ++counts_.merged;
+  return Merged::kIdentical;
 }
 
 bool Outbox::append_event(std::string_view path, std::string_view token,
