@@ -12,16 +12,17 @@ namespace {
 constexpr std::size_t kNone = std::string_view::npos;
 
 /// Names that contain one of these words hold a credential: "target_password", "chappassword".
-constexpr std::array<std::string_view, 6> kNameParts{"password", "passwd", "passphrase",
-                                                     "secret",   "apikey", "accesskey"};
+constexpr std::array<std::string_view, 7> kNameParts{
+    "password", "passwd", "passphrase", "secret", "apikey", "accesskey", "authkey"};
 /// These count only as the last word of a name: "key" and "auth_key", but not "monkey" or
 /// "keyring".
-constexpr std::array<std::string_view, 8> kLastWords{"key",   "pass",   "pwd", "psk",
-                                                     "token", "cookie", "sig", "signature"};
+constexpr std::array<std::string_view, 7> kLastWords{"key",    "pass", "pwd",      "psk",
+                                                     "cookie", "sig",  "signature"};
 /// Disk formats and protocols, which are not user names: "aio:rbd:image@snapshot".
-constexpr std::array<std::string_view, 20> kDiskPrefixes{
-    "aio",  "raw",     "qcow", "qcow2", "qed",   "vhd", "vmdk", "vdi",  "phy",      "file",
-    "tap2", "tapdisk", "tap",  "rbd",   "iscsi", "nbd", "enbd", "drbd", "sheepdog", "unix"};
+constexpr std::array<std::string_view, 25> kDiskPrefixes{
+    "aio", "raw",   "qcow",      "qcow2", "qed",  "vhd",      "vhdx", "vpc",     "vmdk",
+    "vdi", "luks",  "parallels", "phy",   "file", "json",     "tap2", "tapdisk", "tap",
+    "rbd", "iscsi", "nbd",       "enbd",  "drbd", "sheepdog", "unix"};
 
 /// The bytes [begin, end) of a credential.
 struct Span {
@@ -32,6 +33,9 @@ constexpr char lower(char c) noexcept {
   return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
 }
 constexpr bool is_digit(char c) noexcept { return c >= '0' && c <= '9'; }
+constexpr bool is_hex_digit(char c) noexcept {
+  return is_digit(c) || (lower(c) >= 'a' && lower(c) <= 'f');
+}
 constexpr bool is_quote(char c) noexcept { return c == '"' || c == '\''; }
 constexpr bool is_name_char(char c) noexcept {
   return (lower(c) >= 'a' && lower(c) <= 'z') || is_digit(c) || c == '_' || c == '-' || c == '.';
@@ -43,25 +47,27 @@ bool is_credential_name(std::string_view written) {
   std::ranges::transform(name, name.begin(), lower);
   if (name.ends_with("file")) return false;  // "secretfile" is a path
   const std::string_view last = std::string_view(name).substr(name.find_last_of("_-.") + 1);
-  return std::ranges::find(kLastWords, last) != kLastWords.end() ||
+  return name.ends_with("token") || std::ranges::find(kLastWords, last) != kLastWords.end() ||
          std::ranges::any_of(kNameParts, [&](auto part) { return name.find(part) != kNone; });
 }
 
-/// Searches forwards for a set of characters and caches the result, so that searches from
-/// ascending positions read the text only once.
+/// Searches forwards and caches the result, so that searches from ascending positions read the text
+/// only once.
 class ForwardSearch {
  public:
-  ForwardSearch(std::string_view text, std::string_view set) : text_(text), set_(set) {}
-  /// Returns the size of the text if there is no match.
-  std::size_t from(std::size_t position) noexcept {
+  explicit ForwardSearch(std::size_t size) : size_(size) {}
+  /// Returns the first index from `position` that matches, or the size of the text. Every call must
+  /// pass the same predicate.
+  std::size_t from(std::size_t position, const auto& matches) {
     if (!found_ || *found_ < position) {
-      found_ = std::min(text_.find_first_of(set_, position), text_.size());
+      while (position < size_ && !matches(position)) ++position;
+      found_ = position;
     }
     return *found_;
   }
 
  private:
-  std::string_view text_, set_;
+  std::size_t size_;
   std::optional<std::size_t> found_;
 };
 
@@ -73,19 +79,26 @@ class Scanner {
   /// Returns the credentials, ordered by their beginning. They may overlap, because the two passes
   /// are independent: a misreading in one of them must not hide a credential from the other.
   std::vector<Span> scan() {
-    for_each_name(&Scanner::named_value);
+    find_named_values();
     const auto named = static_cast<std::ptrdiff_t>(spans_.size());
-    if (is_truncated_ || text_.find('@') != kNone) for_each_name(&Scanner::user_info);
+    if (is_truncated_ || text_.find('@') != kNone) find_user_info();
     std::ranges::inplace_merge(spans_, spans_.begin() + named, {}, &Span::begin);
     return std::move(spans_);
   }
 
  private:
-  /// Calls `match` for each run of name characters, and resumes behind each credential it returns.
-  void for_each_name(std::optional<Span> (Scanner::*match)(std::size_t begin, std::size_t end)) {
+  /// The syntax that precedes a position within its word.
+  struct Syntax {
+    bool in_list = false;       ///< after "name=" or '{', where a comma may start the next item
+    bool in_disk = false;       ///< after one of kDiskPrefixes
+    bool in_authority = false;  ///< between "//" and the path of a URL
+    bool in_path = false;
+  };
+
+  void find_named_values() {
     for (std::size_t begin = 0; begin < text_.size();) {
       const std::size_t end = end_of_name(begin);
-      const auto span = end > begin ? (this->*match)(begin, end) : std::nullopt;
+      const auto span = end > begin ? named_value(begin, end) : std::nullopt;
       if (span && span->end > span->begin) spans_.push_back(*span);
       begin = span ? span->end : end + 1;
     }
@@ -173,44 +186,114 @@ class Scanner {
     return text_.size();
   }
 
-  /// Matches the password of `scheme://user:password@` and `user:password@`, or the same with '%'.
-  std::optional<Span> user_info(std::size_t begin, std::size_t end) {
-    if (text_.substr(end).starts_with("://")) {
-      const std::size_t separator = text_.find_first_of(":%/?[ ", end + 3);
-      if (!is_one_of(at(separator), ":%") || is_port(separator)) return std::nullopt;
-      // libiscsi does not decode the password, so it may contain anything but '@'.
-      return password(separator + 1, text_.size());
+  /// Treats every ':' and '%' before an '@' as the start of a password, unless the preceding syntax
+  /// gives it another meaning. In HTTP URLs the user name is masked too, because it may be a token.
+  void find_user_info() {
+    Syntax syntax;
+    for (std::size_t i = 0; i < text_.size(); ++i) {
+      const char c = text_[i];
+      std::optional<Span> span;
+      if (c == '/' && at(i + 1) == '/') {
+        syntax = {.in_list = syntax.in_list, .in_authority = true};
+        if (follows_http(i)) span = http_user_info(i + 2, syntax);
+        ++i;
+      } else if (c == '/') {
+        syntax.in_path |= syntax.in_disk || syntax.in_authority || !is_name_char(before(i));
+        syntax.in_authority = false;
+      } else if (c == '[') {
+        const std::size_t end = skip(i + 1, "0123456789abcdefABCDEF:.\\");
+        if (at(end) == ']') i = end;  // an IPv6 address
+      } else if (c == ':' && !syntax.in_authority &&
+                 std::ranges::find(kDiskPrefixes, name_before(i)) != kDiskPrefixes.end()) {
+        syntax.in_disk = true;
+      } else if (c == ':' || c == '%') {
+        // libiscsi does not decode the password, so in a URL it may contain anything but '@'.
+        if (starts_password(i, syntax)) span = up_to_host(i + 1, syntax, syntax.in_authority);
+      } else if (c == ' ') {
+        syntax = {};
+      } else if (!is_name_char(c)) {
+        syntax.in_list |= c == '=' || c == '{';
+        syntax.in_disk &= c != ',' && !is_quote(c);
+        syntax.in_path &= c == '@' || c == '+';
+        syntax.in_authority &= c != '?';
+      }
+      if (!span) continue;
+      if (span->end > span->begin) spans_.push_back(*span);
+      i = span->end;
     }
-    const std::string_view user = text_.substr(begin, end - begin);
-    const bool is_in_path = before(begin) == '/' && before(begin - 1) != '/';
-    if (!is_one_of(at(end), ":%") || is_in_path || is_port(end) || at(end + 1) == '/' ||
-        is_option(end + 1) || std::ranges::find(kDiskPrefixes, user) != kDiskPrefixes.end()) {
-      return std::nullopt;
-    }
-    // Without the '@' as evidence, assume that a name with a dot is a host or an IQN.
-    if (at_signs_.from(end) == text_.size() && user.find('.') != kNone) return std::nullopt;
-    return password(end + 1, word_ends_.from(end));
   }
 
-  /// True for the ":10809" of "nbd://host:10809/image@snapshot".
+  [[nodiscard]] std::string_view name_before(std::size_t end) const noexcept {
+    std::size_t begin = end;
+    while (is_name_char(before(begin))) --begin;
+    return text_.substr(begin, end - begin);
+  }
+
+  [[nodiscard]] bool follows_http(std::size_t slashes) const {
+    if (before(slashes) != ':') return false;
+    std::string scheme(name_before(slashes - 1));
+    std::ranges::transform(scheme, scheme.begin(), lower);
+    return scheme.ends_with("http") || scheme.ends_with("https");
+  }
+
+  /// Returns the user info of the HTTP authority that begins at `begin`. "host:8080/a@b" counts,
+  /// because it cannot be distinguished from a password that starts with digits and a slash.
+  std::optional<Span> http_user_info(std::size_t begin, const Syntax& syntax) {
+    const std::size_t end = text_.find_first_of(":%@/?[ ", begin);
+    if (is_one_of(at(end), "/?[ ")) return std::nullopt;
+    return up_to_host(begin, syntax, end != kNone && !is_port(end));
+  }
+
+  /// True if the ':' or '%' at `i` may separate a user from a password.
+  [[nodiscard]] bool starts_password(std::size_t i, const Syntax& syntax) const noexcept {
+    if (syntax.in_authority) return !is_port(i);
+    if (syntax.in_path || is_one_of(before(i), " :=\"'\\") || text_.substr(i).starts_with("://") ||
+        is_pci_address(i + 1)) {
+      return false;
+    }
+    return !syntax.in_disk || !(at(i + 1) == '/' || is_option(i + 1) || is_port(i));
+  }
+
+  /// True for the ":10809" of "nbd://host:10809/a@b" and "nbd:host:10809:exportname=a@b".
   [[nodiscard]] bool is_port(std::size_t colon) const noexcept {
-    std::size_t end = colon + 1;
-    while (is_digit(at(end))) ++end;
+    const std::size_t end = skip(colon + 1, "0123456789");
     const std::size_t digits = end - colon - 1;
-    return at(colon) == ':' && digits >= 2 && digits <= 5 && is_one_of(at(end), "/? ");
+    return at(colon) == ':' && digits >= 2 && digits <= 5 &&
+           (is_one_of(at(end), "/? ") || (at(end) == ':' && is_option(end + 1)));
   }
 
-  /// Returns the password that begins at `begin`, if an '@' before `limit` ends it or may have been
-  /// cut off.
-  std::optional<Span> password(std::size_t begin, std::size_t limit) {
-    std::size_t end = at_signs_.from(begin);
+  /// True for the "03:00.0" and the "00.0" of "0000:03:00.0@7", where '@' selects the guest's slot.
+  [[nodiscard]] bool is_pci_address(std::size_t i) const noexcept {
+    const auto is_byte = [this](std::size_t j) {
+      return is_hex_digit(at(j)) && is_hex_digit(at(j + 1));
+    };
+    if (is_byte(i) && at(i + 2) == ':') i += 3;
+    return is_byte(i) && at(i + 2) == '.' && is_one_of(at(i + 3), "01234567*") &&
+           is_one_of(at(i + 4), "@,");
+  }
+
+  std::size_t end_of_word(std::size_t from, const Syntax& syntax) {
+    if (!syntax.in_list) return spaces_.from(from, [this](std::size_t i) { return at(i) == ' '; });
+    return item_ends_.from(from, [this](std::size_t i) {
+      return at(i) == ' ' ||
+             (at(i) == ',' && (is_option(i + 1) || is_quote(at(skip(i + 1, "\\")))));
+    });
+  }
+
+  /// Returns the text from `begin` to the '@' before the host, if there is such an '@' or it may
+  /// have been cut off.
+  std::optional<Span> up_to_host(std::size_t begin, const Syntax& syntax, bool may_span_words) {
+    const std::size_t limit = may_span_words ? text_.size() : end_of_word(begin, syntax);
+    std::size_t end = at_signs_.from(begin, [this](std::size_t i) { return at(i) == '@'; });
     if (end >= limit) {
       if (is_truncated_ && limit == text_.size()) return Span{begin, limit};
       return std::nullopt;
     }
-    // Lenient parsers accept an '@' in the password: the host follows the last one.
+    // Lenient parsers accept an '@' in the password: the host follows the last one before the
+    // query.
     std::size_t i = end;
-    for (; i < text_.size() && !is_one_of(text_[i], "/, "); ++i) {
+    for (const std::size_t last = end_of_word(end, syntax);
+         i < last && !(at(i) == '?' && is_option(i + 1)); ++i) {
       if (text_[i] == '@') end = i;
     }
     return Span{begin, is_truncated_ && i == text_.size() ? i : end};
@@ -219,8 +302,9 @@ class Scanner {
   std::string_view text_;
   bool is_truncated_;
   bool has_secret_object_ = false;
-  ForwardSearch at_signs_{text_, "@"};
-  ForwardSearch word_ends_{text_, ", "};
+  ForwardSearch at_signs_{text_.size()};
+  ForwardSearch spaces_{text_.size()};
+  ForwardSearch item_ends_{text_.size()};
   std::vector<Span> spans_;
 };
 

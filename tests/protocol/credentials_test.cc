@@ -22,7 +22,25 @@ const std::vector<std::string> kValuesWithCredentials{
     "a=1,password=`\"Z,Z\"`,b=2",
     "-spice port=1,password=`Z,,Z`,addr=a -object secret,id=s,data=`ZZ==`,format=base64",
     "iscsi://user%`Z/Z:Z+Z`@10.0.0.1:3260/iqn.a:b/0?target_password=`Z@Z`&iser",
-    "raw:https://user:`Z@Z%40Z`@host/a@b.iso",
+    "raw:https://`user:Z@Z%40Z`@host/a.iso",
+    "https://`ZZ`@host/a.iso",
+    "HTTP://`ZZ:x-oauth-basic`@host",
+    "https://`u:1234/ZZ`@host/a",
+    "https://`u:Z@Z/ZZ`@host/a",
+    "https://host/a?accessToken=`ZZ`&authkey=`ZZ`&b=1",
+    "user:`ZZ=Z`@host",
+    "user:`/ZZ`@host",
+    "user:`1234/ZZ`@host",
+    "user:`Z,Z,Z=Z`@host",
+    "user:`Z@Z/Z`@host",
+    "u$:`ZZ`@host",
+    "jos\xc3\xa9:`ZZ`@host",
+    "first.last:`ZZ`@host",
+    "DOMAIN/user%`ZZ`@host",
+    "file=user:`Z,Z`@host,id=a@b",
+    "qcow2:/srv/a,user:`/ZZ`@host",
+    "nbd://user:`ZZ`@[fd00::1]:10809/a",
+    R"(json:{"url":"user:`ZZ=Z`@host","user":"a@b"})",
     "ssh://user@example.org:`Z Z`@host/a",
     "user:`ZZ`@host:/export",
     "nbd:user:`Z/Z:Z==`@host",
@@ -58,6 +76,18 @@ TEST(Credentials, AreMaskedAndTheRestIsKept) {
   }
 }
 
+TEST(Credentials, PasswordsMayContainAnyPunctuation) {
+  const std::string punctuation = R"(!"#$%&'()*+,-./:;<=>?@[\]^_`{|}~)";
+  for (const std::string user : {"user:", "first.last%", "https://user:", "iscsi://user%"}) {
+    for (const char first : punctuation) {
+      for (const char second : punctuation) {
+        const std::string value = user + 'Z' + first + 'Z' + second + "Z@host/a";
+        EXPECT_EQ(mask_credentials(value).value_or(value).find('Z'), std::string::npos) << value;
+      }
+    }
+  }
+}
+
 TEST(Credentials, AreMaskedInEscapedTextTruncatedAtAnyByte) {
   for (const std::string& marked : kValuesWithCredentials) {
     const std::string plain = plain_and_masked(marked).first;
@@ -72,14 +102,38 @@ TEST(Credentials, AreMaskedInEscapedTextTruncatedAtAnyByte) {
 }
 
 TEST(Credentials, OrdinaryValuesAreUnchanged) {
-  for (const char* value :
-       {"", "4", "00:16:3e:00:00:01", "qcow2:/var/lib/xen/a@b.qcow2", "phy:/dev/zvol/tank/vm@snap",
-        "aio:rbd:image@snap", "rbd:vms/db1@snap:id=a:keyring=/etc/k:keyfile=/etc/f",
-        "nbd://host:10809/image@snap", "ssh://user@host:22/a", "https://host/a%20b@c",
-        "nbd:unix:/run/nbd.sock:exportname=a@b", "nbd+unix:///a?socket=/run/a", "root@example.org",
-        "iscsi://10.0.0.1:3260/iqn.2001-04.com.example:a/0", "monkey=1,keymap=de,bypass=1",
-        "secretfile=/etc/s", "-vnc :0,password=on,to=99", "a=1,password=,b=2",
-        R"({"keys":"a","user":"password"})"}) {
+  for (const char* value : {"",
+                            "4",
+                            "00:16:3e:00:00:01",
+                            "qcow2:/var/lib/xen/a@b.qcow2",
+                            "phy:/dev/zvol/tank/vm@snap",
+                            "aio:rbd:image@snap",
+                            "rbd:vms/db1@snap:id=a:keyring=/etc/k:keyfile=/etc/f",
+                            "nbd://host:10809/image@snap",
+                            "ssh://user@host:22/a",
+                            "https://host/a%20b@c",
+                            "nbd:unix:/run/nbd.sock:exportname=a@b",
+                            "nbd+unix:///a?socket=/run/a",
+                            "root@example.org",
+                            "iscsi://10.0.0.1:3260/iqn.2001-04.com.example:a/0",
+                            "monkey=1,keymap=de,bypass=1",
+                            "secretfile=/etc/s",
+                            "-vnc :0,password=on,to=99",
+                            "a=1,password=,b=2",
+                            "nbd:host:10809:exportname=vm@snap",
+                            "nbd://[fd00::1]:10809/vm@snap",
+                            "nbd:[fd00::1]:10809:exportname=vm@snap",
+                            "vhdx:disk@2.vhdx",
+                            "0000:03:00.0@7",
+                            "03:00.0@7",
+                            "0000:03:00.0,0000:04:00.1@1f",
+                            "/mnt/2026-01-01T10:00:00@daily/a.img",
+                            "iscsi://10.0.0.1:3260/iqn.a:b@c/0",
+                            "iqn=iqn.a:b,user=me@example.org",
+                            "ks=http://host:8080/a rootflags=subvol=@root",
+                            R"(rbd:a/b:mon_host=h1\:6789\;h2\:6789:id=a@b)",
+                            R"(json:{"host":"a:b","user":"me@example.org"})",
+                            R"({"keys":"a","user":"password"})"}) {
     EXPECT_EQ(mask_credentials(value), std::nullopt) << value;
     EXPECT_EQ(mask_displayed_credentials(value), value);
   }
@@ -87,8 +141,10 @@ TEST(Credentials, OrdinaryValuesAreUnchanged) {
 
 // A quadratic scan of any of these inputs would exceed the test's timeout.
 TEST(Credentials, HostileInputTakesLinearTime) {
-  for (const std::string unit : {"a", "a:", "a:b ", "a://", "a://b:", "a:b@", "key=", ",key=\"",
-                                 "key\":\"", "key\" ", "\\", "key=on ", "a%", "…"}) {
+  for (const std::string unit :
+       {"a",       "a:",           "a:b ",    "a://", "a://b:",  "a:b@", "key=",
+        ",key=\"", "key\":\"",     "key\" ",  "\\",   "key=on ", "a%",   "…",
+        "http://", "http://a:80/", "=a:b,c=", "[a:",  "a:b@?c=", "a:1"}) {
     std::string text;
     while (text.size() < (512U << 10U)) text += unit;
     for (const char* end : {"", " @"}) {
