@@ -2,8 +2,10 @@
 
 #include <utility>
 
+#include "protocol/credentials.hh"
 #include "protocol/escape.hh"
 #include "store/history/history_options.hh"
+#include "store/history/redaction.hh"
 #include "store/history_reader/main_line.hh"
 #include "store/history_reader/tree_view.hh"
 
@@ -77,7 +79,11 @@ class TreeLoader {
     // another owner.
     const Node* const older =
         older_ != nullptr && created <= older_->seq ? older_->tree.find(path) : nullptr;
-    return older == nullptr ? std::string() : std::string(older->value());
+    if (older == nullptr) return {};
+    // The readable part of a masked value must match: the older value may name another disk.
+    const bool is_masked = value && *value != kRedacted && !value->starts_with(kLeftOut);
+    if (is_masked && protocol::mask_credentials(older->value()) != *value) return {};
+    return std::string(older->value());
   }
 
   const reader::TreeView& view_;

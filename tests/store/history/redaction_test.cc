@@ -174,5 +174,26 @@ TEST_F(RedactionTest, Bug_TheWayBackTakesWhatIsMissingFromTheSameNodesOfAnOlderS
   EXPECT_EQ(loaded.find("/vm/1/name")->value(), "later");
 }
 
+TEST_F(RedactionTest, RecoveryUsesAnOlderValueOnlyIfItsMaskedFormMatches) {
+  scenario.write("/libxl/1/params", "rbd:vms/same:key=AAAA");
+  scenario.write("/libxl/2/params", "rbd:vms/old:key=AAAA");
+  scenario.write("/libxl/3/params", "/dev/old");
+  const store::Tree tree = scenario.tree();
+  const store::OlderState older{tree, scenario.last_seq()};
+  scenario.write("/libxl/2/params", "rbd:vms/new:key=BBBB");
+  scenario.write("/libxl/3/params", "rbd:vms/new:key=BBBB");
+  flush();
+  store::PermTable perms;
+  store::TreeStats stats;
+  const auto owner = perms.intern(std::array{protocol::PermEntry{}});
+  store::Tree loaded(stats, owner, owner, owner);
+  std::vector<std::string> missing;
+  ASSERT_TRUE(store::load_tree_from_history(repository, perms, loaded, missing, &older));
+  EXPECT_EQ(missing.size(), 3U);
+  EXPECT_EQ(loaded.find("/libxl/1/params")->value(), "rbd:vms/same:key=AAAA");
+  EXPECT_EQ(loaded.find("/libxl/2/params")->value(), "");
+  EXPECT_EQ(loaded.find("/libxl/3/params")->value(), "");
+}
+
 }  // namespace
 }  // namespace vxs::history_test
