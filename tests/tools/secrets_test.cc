@@ -61,6 +61,8 @@ class SecretsTest : public testing::Test {
     put(back + "/state", "1");
     put("/local/domain/0/backend/vbd/6/768/hotplug-error",
         "iscsi://u%hunter2-which-is-cut-off-in-the-commit-message@h/i/0 does not exist.");
+    put("/local/domain/0/backend/vbd/7/768/params",
+        "first.last:hunter2" + std::string(60, 'p') + "@h");
     put("/vm/1/vncpasswd", "hunter2");
     sync();
   }
@@ -115,6 +117,9 @@ TEST_F(SecretsTest, RedactWithoutAPathCleansAnExistingHistory) {
   ASSERT_TRUE(history_has_secret());
   const Outcome outcome = vxs({"redact", "--history"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
+  EXPECT_THAT(
+      outcome.out,
+      testing::StartsWith("Removed VNC passwords, clipboard contents and disk credentials from"));
   EXPECT_FALSE(history_has_secret());
   EXPECT_EQ(vxs({"at", "now", "read", kParams}).out, std::string(kMasked) + '\n');
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
@@ -134,9 +139,33 @@ TEST_F(SecretsTest, RestoreSkipsMaskedValuesEvenWithForce) {
   const Outcome outcome = vxs({"restore", "/tool", "--at", then, "--apply", "--force"});
   EXPECT_THAT(outcome.err, testing::HasSubstr("skipped the value of /tool/a/params: it is masked"));
   EXPECT_THAT(outcome.err, testing::HasSubstr("skipped the value of /tool/b/params: it is masked"));
+  EXPECT_THAT(outcome.out, testing::HasSubstr("forced: "));
+  EXPECT_THAT(outcome.out, testing::Not(testing::HasSubstr("refused")));
   EXPECT_EQ(get("/tool/a/params"), "newer");
   EXPECT_EQ(get("/tool/b/params"), "");
   EXPECT_EQ(get("/tool/c/params"), kMasked);
+}
+
+TEST_F(SecretsTest, RestoreMasksItsOutputButWritesCompleteValues) {
+  disable_redaction();
+  put("/tool/a/params", "/dev/plain");
+  put("/tool/b/params", "rbd:a:key=hunter2-old");
+  put("/tool/vncpasswd", "");
+  const std::string then = sync();
+  put("/tool/a/params", kTarget);
+  put("/tool/b/params", "rbd:a:key=hunter2-new");
+  put("/tool/vncpasswd", "hunter2");
+  sync();
+  for (const std::vector<std::string>& command :
+       {std::vector<std::string>{"restore", "/tool", "--at", then},
+        {"--json", "restore", "/tool", "--at", then},
+        {"restore", "/tool", "--at", then, "--apply", "--force"}}) {
+    const std::string out = vxs(command).out;
+    EXPECT_THAT(out, testing::Not(testing::HasSubstr("hunter2")));
+    EXPECT_THAT(out, testing::HasSubstr(kMasked));
+    EXPECT_THAT(out, testing::HasSubstr("/tool/b/params"));
+  }
+  EXPECT_EQ(get("/tool/b/params"), "rbd:a:key=hunter2-old");
 }
 
 TEST_F(SecretsTest, RecoveryFromGitLeavesMaskedValuesEmpty) {

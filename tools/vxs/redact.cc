@@ -15,13 +15,12 @@ namespace vxs::tools {
 namespace {
 
 constexpr const char* kAfterwards =
-    "The values of {0} are gone from {1}, and new ones stay out.\n"
-    "Commits have new ids now. Clones keep the old ones, with the values: make them again.\n"
-    "An archive keeps them too. What is sent there from now on gets new branches: delete all "
-    "others,\n"
-    "and refs/epochs, there, and run `git gc --prune=now`.\n"
-    "The store itself, its journal and its checkpoints have what the nodes have now: give those\n"
-    "another value.\n";
+    "Removed {0} from the history in {1}. New commits are redacted too.\n"
+    "All commit IDs have changed. Existing clones still contain the old values: clone again.\n"
+    "An archive also keeps them. New commits go to new branches there: delete the other branches\n"
+    "and refs/epochs in the archive, then run `git gc --prune=now`.\n"
+    "The live store, its journal and its checkpoints still contain the current values:\n"
+    "change any secret that was exposed.\n";
 
 /// A pattern stays as it is; the daemon judges it.
 reader::ReadResult<std::string> pattern_of(const Context& context, const std::string& text) {
@@ -49,12 +48,12 @@ int run(Context& context, const RedactOptions& options) {
   if (!location) return report(context, location.error());
   // Without a path, apply the rules of the default configuration.
   std::vector<std::string> words = config::Config().redacted();
-  std::string subject = "known secrets and credentials";
+  std::string subject = "VNC passwords, clipboard contents and disk credentials";
   if (options.path) {
     const auto pattern = pattern_of(context, *options.path);
     if (!pattern) return report(context, pattern.error());
-    subject = *pattern;
-    words = {subject};
+    subject = "the values of " + *pattern;
+    words = {*pattern};
   }
   words.insert(words.begin(), "redact");
   std::uint64_t shown = ~std::uint64_t{0};

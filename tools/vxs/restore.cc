@@ -11,7 +11,9 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/host/config/config.hh"
 #include "store/history/domain_life.hh"
+#include "store/history/redaction.hh"
 #include "store/history/tree_text.hh"
 #include "store/history/xen_path.hh"
 #include "store/history_reader/main_line.hh"
@@ -304,18 +306,40 @@ reader::ReadResult<std::vector<Restoration>> plan(Transaction& transaction,
   return steps;
 }
 
+/// Returns the change for display. Its values come from the live store, so they may hold secrets.
+reader::NodeChange without_secrets(reader::NodeChange change, const store::Redaction& secrets) {
+  for (std::optional<std::string>* value : {&change.old_value, &change.new_value}) {
+    if (!*value) continue;
+    if (secrets.hides(change.path, **value)) {
+      *value = store::kRedacted;
+    } else if (auto masked = secrets.mask(change.path, **value)) {
+      *value = std::move(masked);
+    }
+  }
+  return change;
+}
+
 void print(Context& context, const std::vector<Restoration>& steps, bool is_applied) {
+  const store::Redaction secrets(config::Config().redacted());
   for (const Restoration& step : steps) {
+    const reader::NodeChange shown = without_secrets(step.change, secrets);
     if (context.json()) {
-      Json json = change_json(step.change);
+      Json json = change_json(shown);
+      json["op"] = change_json(step.change)["op"];  // masking can make the two values equal
       json["refused"] = step.refusal.empty() ? Json() : Json(step.refusal);
       json["applied"] = is_applied;
       context.out.write(json_line(json));
       continue;
     }
-    write_change(context.out, step.change);
+    if (step.change.value_changed() && !shown.value_changed()) {
+      context.out.write(Colour::kYellow,
+                        fmt::format("    ~ {}: only a masked secret differs", shown.path));
+      context.out.write("\n");
+    }
+    write_change(context.out, shown);
     if (!step.refusal.empty()) {
-      context.out.write(Colour::kRed, "      refused: " + step.refusal);
+      context.out.write(Colour::kRed,
+                        (is_applied ? "      forced: " : "      refused: ") + step.refusal);
       context.out.write("\n");
     }
   }
