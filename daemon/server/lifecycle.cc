@@ -81,8 +81,8 @@ Lifecycle::Result<const Domain*> Lifecycle::make(const DomainInfo& info) {
   store::DomainKnown known{
       .domid = info.domid, .incarnation = 0, .handle = info.handle, .unique_id = info.unique_id};
   if (with_xen() && !domains_.permanent(info.domid)) {
-    // Where Xen numbers no lives the record's number does: it is given once.
-    known.incarnation = info.unique_id != 0 ? info.unique_id : server_.journal().last_seq() + 1;
+    // Not Xen's unique id: a domain that is released and introduced again is a new incarnation.
+    known.incarnation = server_.journal().last_seq() + 1;
   }
   if (const auto kept = record_step(known); !kept) return tl::unexpected(kept.error());
   // What was configured may differ after a restart; what was set at run time must not.
@@ -156,23 +156,26 @@ Connection* Lifecycle::connection_of(const Domain& domain) const {
 Lifecycle::Result<void> Lifecycle::introduce_again(DomId domid, std::uint64_t gfn,
                                                    Port remote_port) {
   const Domain& domain = *domains_.find(domid);
+  // xenopsd sends no RESUME: a second INTRODUCE follows both a soft reset and a cancelled suspend.
+  if (const SinceShutdown since = since_shutdown(domid); !since.still_down) {
+    const bool keeps_ring = cancels_suspend(domid, remote_port);
+    const auto ended = end_shutdown(domid, since, keeps_ring);
+    if (!ended || keeps_ring) return ended;
+  }
   Connection* const connection = connection_of(domain);
   if (connection == nullptr || connection->unattached) {
     return introduce_waiting(domid, gfn, remote_port);
   }
-  store::DomainIntroduced again{.domid = domid,
-                                .incarnation = domain.incarnation,
-                                .connection = domain.connection,
-                                .gfn = gfn,
-                                .remote_port = remote_port,
-                                .handle = domain.handle};
   // The reset that follows is what completes the request.
-  if (const auto kept = record_step(again); !kept) return kept;
+  const auto kept = record_step(store::DomainIntroduced{.domid = domid,
+                                                        .incarnation = domain.incarnation,
+                                                        .connection = domain.connection,
+                                                        .gfn = gfn,
+                                                        .remote_port = remote_port,
+                                                        .handle = domain.handle});
+  if (!kept) return kept;
   server_.reset_ring(*connection);
-  if (rings_.reintroduce(domid, remote_port)) return {};
-  // Or the next start would take a port that never was bound for the proof of another life.
-  again.remote_port = 0;
-  server_.record_fact(again);
+  rings_.reintroduce(domid, remote_port);
   return {};
 }
 
@@ -231,8 +234,58 @@ Lifecycle::Result<void> Lifecycle::release(DomId domid) {
 Lifecycle::Result<void> Lifecycle::resume(DomId domid) {
   const Domain* domain = domains_.find(domid);
   if (domain == nullptr || !domain->introduced) return tl::unexpected(Error::kNoent);
-  if (!domain->shutdown_seen) return {};
-  return record(store::DomainShutdown{.domid = domid, .seen = false});
+  return end_shutdown(domid, since_shutdown(domid), true);
+}
+
+// --- shutdown and resumption -------------------------------------------------
+
+bool Lifecycle::announce_shutdown(const DomainInfo& info) {
+  if (!record_step(store::DomainShutdown{
+          .domid = info.domid, .seen = true, .reason = info.shutdown_reason})) {
+    scan_due_ = true;
+    return false;
+  }
+  shutdown_reasons_[info.domid] = info.shutdown_reason;
+  fire("@releaseDomain", info.domid);
+  return true;
+}
+
+Lifecycle::SinceShutdown Lifecycle::since_shutdown(DomId domid) {
+  if (!domains_.find(domid)->shutdown_seen) return {};
+  const auto info = hypervisor_->domain(domid);
+  if (!info) scan_due_ = true;
+  if (!info || !*info || !(*info)->shutdown || (*info)->dying) return {};
+  const auto announced = shutdown_reasons_.find(domid);
+  if (announced != shutdown_reasons_.end() && announced->second == (*info)->shutdown_reason) {
+    return {.still_down = true, .down_again = {}};
+  }
+  return {.still_down = false, .down_again = *info};
+}
+
+Lifecycle::Result<void> Lifecycle::end_shutdown(DomId domid, const SinceShutdown& since,
+                                                bool completes_request) {
+  if (domains_.find(domid)->shutdown_seen) {
+    const store::DomainShutdown ended{.domid = domid, .seen = false};
+    if (const auto kept = completes_request ? record(ended) : record_step(ended); !kept)
+      return kept;
+  }
+  shutdown_reasons_.erase(domid);
+  // Toolstacks resume a domain before they notify the store. The VIRQ of a shutdown in between was
+  // ignored, because the previous shutdown had not ended yet.
+  if (since.down_again && announce_shutdown(*since.down_again)) fire("@releaseDomain");
+  return {};
+}
+
+// Linux, Windows and Mini-OS do not register their watches again after a cancelled suspend, and
+// they are already using the ring when the INTRODUCE arrives.
+bool Lifecycle::cancels_suspend(DomId domid, Port remote_port) {
+  const auto reason = shutdown_reasons_.find(domid);
+  if (reason == shutdown_reasons_.end() || reason->second != kShutdownSuspend) return false;
+  const Domain& domain = *domains_.find(domid);
+  const Connection* const connection = connection_of(domain);
+  const bool broken = domains_.session(domain.connection).frozen ||
+                      (connection != nullptr && connection->is_closing());
+  return !broken && remote_port == domain.remote_port && rings_.is_connected(domid);
 }
 
 // --- targets, features, quotas -----------------------------------------------

@@ -142,9 +142,23 @@ class Lifecycle {
   /// The decision of confirm_identity(), without its effects.
   enum class Identity : std::uint8_t { kSame, kOtherUniqueId, kOtherRing, kOtherHandle };
   [[nodiscard]] Identity identify(const Domain& domain, const DomainInfo& info);
-  void record_handle(const Domain& domain, const DomainInfo& info);
-  /// Whether identify() uses Xen's unique id. A missing port proves nothing in that case.
-  [[nodiscard]] bool told_by_number(DomId domid, const Domain& domain) const;
+  /// Records the handle, and a unique id that the state lacks, if either is new.
+  void record_identity(const Domain& domain, const DomainInfo& info);
+
+  /// Records a shutdown and fires "@releaseDomain/<domid>". The caller fires the bare event if this
+  /// returns true.
+  [[nodiscard]] bool announce_shutdown(const DomainInfo& info);
+  /// The state of a domain, compared with the last shutdown that was announced.
+  struct SinceShutdown {
+    bool still_down = false;               ///< shut down, for the same reason
+    std::optional<DomainInfo> down_again;  ///< shut down for another reason, so it ran in between
+  };
+  [[nodiscard]] SinceShutdown since_shutdown(DomId domid);
+  /// Records that the announced shutdown has ended, and announces the next one if there is one.
+  [[nodiscard]] Result<void> end_shutdown(DomId domid, const SinceShutdown& since,
+                                          bool completes_request);
+  /// Returns whether a second INTRODUCE of a domain that has resumed only ends a cancelled suspend.
+  [[nodiscard]] bool cancels_suspend(DomId domid, Port remote_port);
 
   /// The connection of a domain's ring; nullptr: it is not introduced, or was dead at the restart.
   /// The ring may be unattached (Connection::unattached).
@@ -165,7 +179,7 @@ class Lifecycle {
   [[nodiscard]] bool serve_again(DomId domid);
   /// Attaches what could not be attached before.
   void attach_waiting();
-  /// One of them. False: it still cannot be, or its port proves that another life has the domid.
+  /// One of them. False: it still cannot be attached, or the domain is gone.
   [[nodiscard]] bool attach_again(DomId domid);
   /// Gives the connection of a stub domain the rights of its target.
   void apply_target(DomId domid);
@@ -207,6 +221,8 @@ class Lifecycle {
   NodeIndex nodes_;
   std::set<DomId> dead_;  ///< to be cleaned up after, as soon as the journal can take it
   bool cleans_up_ = false;
+  /// The reason of each domain's last announced shutdown, until the next RESUME or INTRODUCE.
+  std::map<DomId, std::uint8_t> shutdown_reasons_;
   std::set<DomId> unattached_;  ///< alive, but their rings could not be attached at the restart
   std::map<DomId, AttachOwn> attach_served_;  ///< of domains that are never introduced
   std::int64_t attach_due_us_ = 0;

@@ -140,6 +140,7 @@ Lifecycle::Result<void> Lifecycle::destroy(DomId domid, std::string_view how,
   if (connection != nullptr) server_.remove_connection(*connection);
   if (unattached_.erase(domid) != 0) drop_unclaimed_channels();
   dead_.erase(domid);
+  shutdown_reasons_.erase(domid);
   if (told) {
     fire("@releaseDomain");
     fire("@releaseDomain", domid);
@@ -222,7 +223,7 @@ void Lifecycle::scan(std::span<const DomainInfo> now) {
   scanned_ = false;
   // Both are in the order of domids. Of most there is nothing new.
   std::vector<DomId> dead;
-  std::vector<store::DomainShutdown> shut_down;
+  std::vector<DomainInfo> changed;
   auto info = now.begin();
   for (const auto& [domid, domain] : domains_.state().domains) {
     if (domains_.permanent(domid)) continue;
@@ -230,21 +231,20 @@ void Lifecycle::scan(std::span<const DomainInfo> now) {
     if (info == now.end() || info->domid != domid || info->dying || dead_.contains(domid) ||
         !confirm_identity(*info)) {
       dead.push_back(domid);
-    } else if (info->shutdown && !domain.shutdown_seen && domain.introduced) {
-      shut_down.push_back({.domid = domid, .seen = true, .reason = info->shutdown_reason});
+    } else if (info->shutdown != domain.shutdown_seen && domain.introduced) {
+      changed.push_back(*info);
     }
   }
   for (const DomId domid : dead) die(domid);
   scanned_ = true;
   if (!dead.empty()) clean_up_some();
   bool told = false;
-  for (const store::DomainShutdown& change : shut_down) {
-    if (!record(change)) {
+  for (const DomainInfo& one : changed) {
+    if (one.shutdown) {
+      told = announce_shutdown(one) || told;
+    } else if (!record_step(store::DomainShutdown{.domid = one.domid, .seen = false})) {
       scan_due_ = true;
-      continue;
     }
-    told = true;
-    fire("@releaseDomain", change.domid);
   }
   if (told) fire("@releaseDomain");  // D18: one for all that shut down
 }

@@ -13,14 +13,19 @@
 namespace vxs::daemon {
 
 Lifecycle::Identity Lifecycle::identify(const Domain& domain, const DomainInfo& info) {
-  // Only one side may have an id: a C xenstored's stream has ids that Xen does not report to us.
-  if (domain.unique_id != 0 && info.unique_id != 0) {
-    return domain.unique_id == info.unique_id ? Identity::kSame : Identity::kOtherUniqueId;
-  }
   // Xen does not free a domid while one of the domain's pages is mapped. An attached ring is
   // mapped, even if it is frozen.
   const Connection* const connection = connection_of(domain);
   if (connection != nullptr && !connection->unattached) return Identity::kSame;
+  if (domain.unique_id != 0) {
+    std::uint64_t unique_id = info.unique_id;
+    if (unique_id == 0) {  // the list of all domains has none
+      const auto one = hypervisor_->domain(info.domid);
+      if (one && *one) unique_id = (*one)->unique_id;
+    }
+    if (unique_id == domain.unique_id) return Identity::kSame;
+    if (unique_id != 0) return Identity::kOtherUniqueId;
+  }
   if (domain.introduced) {
     // Destroying a domain closes its event channels.
     const auto channel = hypervisor_->inherited_channel(info.domid);
@@ -34,21 +39,15 @@ Lifecycle::Identity Lifecycle::identify(const Domain& domain, const DomainInfo& 
   return none_destroyed ? Identity::kSame : Identity::kOtherHandle;
 }
 
-bool Lifecycle::told_by_number(DomId domid, const Domain& domain) const {
-  if (domain.unique_id == 0) return false;
-  const auto info = hypervisor_->domain(domid);
-  return !info || !*info || (*info)->unique_id != 0;  // scan() handles a domain that is gone
-}
-
 bool Lifecycle::confirm_identity(const DomainInfo& info) {
   const Domain& domain = *domains_.find(info.domid);
   std::string reason;
   switch (identify(domain, info)) {
     case Identity::kSame:
-      if (domain.handle != info.handle) record_handle(domain, info);
+      record_identity(domain, info);
       return true;
     case Identity::kOtherUniqueId:
-      reason = fmt::format("its unique id changed from {} to {}", domain.unique_id, info.unique_id);
+      reason = fmt::format("its unique id is no longer {}", domain.unique_id);
       break;
     case Identity::kOtherRing:
       reason = "its ring page and event channel are not the ones that were introduced";
@@ -67,14 +66,19 @@ bool Lifecycle::confirm_identity(const DomainInfo& info) {
   return false;
 }
 
-void Lifecycle::record_handle(const Domain& domain, const DomainInfo& info) {
-  server_.observer().info(fmt::format("domain {} changed its handle from {} to {}", info.domid,
-                                      store::uuid_text(domain.handle),
-                                      store::uuid_text(info.handle)));
+void Lifecycle::record_identity(const Domain& domain, const DomainInfo& info) {
+  const std::uint64_t unique_id = domain.unique_id != 0 ? domain.unique_id : info.unique_id;
+  if (domain.handle != info.handle) {
+    server_.observer().info(fmt::format("domain {} changed its handle from {} to {}", info.domid,
+                                        store::uuid_text(domain.handle),
+                                        store::uuid_text(info.handle)));
+  } else if (unique_id == domain.unique_id) {
+    return;
+  }
   server_.record_fact(store::DomainKnown{.domid = info.domid,
                                          .incarnation = domain.incarnation,
                                          .handle = info.handle,
-                                         .unique_id = domain.unique_id});
+                                         .unique_id = unique_id});
 }
 
 void Lifecycle::refresh_handles() {
@@ -92,7 +96,7 @@ void Lifecycle::refresh_handles() {
     if (domain == nullptr || domain->handle == info.handle) continue;
     if (info.dying || domains_.permanent(info.domid) || dead_.contains(info.domid)) continue;
     // A domain that was replaced is left to scan(), which its predecessor's VIRQ triggers.
-    if (identify(*domain, info) == Identity::kSame) record_handle(*domain, info);
+    if (identify(*domain, info) == Identity::kSame) record_identity(*domain, info);
   }
 }
 

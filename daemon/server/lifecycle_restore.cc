@@ -57,12 +57,9 @@ void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach
       server_.observer().info(
           fmt::format("domain {} is not what it was before the restart: cleaning up", domid));
       dead_.insert(domid);
-    } else if (domain.introduced && domain.unique_id == 0 && info->unique_id != 0) {
-      // From now on that is the proof.
-      server_.record_fact(store::DomainKnown{.domid = domid,
-                                             .incarnation = domain.incarnation,
-                                             .handle = domain.handle,
-                                             .unique_id = info->unique_id});
+    } else if (domain.shutdown_seen) {
+      // The state has no reason. Assume the only one after which a ring must be preserved.
+      shutdown_reasons_[domid] = kShutdownSuspend;
     }
   }
   know_again(now);
@@ -79,24 +76,21 @@ void Lifecycle::know_again(std::span<const DomainInfo> now) {
     const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
     const Incarnation life = life_in_home(tree, info.domid);
     // An inherited channel is no proof here: the tree may be older than the domain.
-    if (nodes.handle != info.handle || life == 0 || rings_.was_replaced(info.domid, 0)) continue;
+    if (nodes.handle != info.handle || life == 0) continue;
+    if (rings_.was_replaced(info.domid, nodes.port)) continue;
     ++count;
     server_.record_fact(store::DomainKnown{.domid = info.domid,
                                            .incarnation = life,
                                            .handle = info.handle,
                                            .unique_id = info.unique_id});
     if (nodes.port == 0) continue;
-    store::DomainIntroduced ring{.domid = info.domid,
-                                 .incarnation = life,
-                                 .connection = server_.new_connection_id(),
-                                 .gfn = nodes.gfn,
-                                 .remote_port = nodes.port,
-                                 .handle = info.handle};
-    server_.record_fact(ring);
-    if (serve_again(info.domid)) continue;
-    ring.remote_port = 0;  // that of before a reset: the handle counts
-    server_.record_fact(ring);
-    (void)serve_again(info.domid);
+    server_.record_fact(store::DomainIntroduced{.domid = info.domid,
+                                                .incarnation = life,
+                                                .connection = server_.new_connection_id(),
+                                                .gfn = nodes.gfn,
+                                                .remote_port = nodes.port,
+                                                .handle = info.handle});
+    if (!serve_again(info.domid)) dead_.insert(info.domid);
   }
   if (count == 0) return;
   server_.observer().warn(fmt::format(
@@ -131,16 +125,13 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
   const Domain& domain = *domains_.find(domid);
   if (domain.remote_port == 0) return Reattached::kNotYet;
   auto bound = rings_.attach(domid, domain.remote_port, false);
-  if (!bound && bound.error().no_such_port) {
-    // A guest that resets its event channels may reconnect to our end from another port.
-    const Port connected = hypervisor_->inherited_channel(domid).remote;
-    if (connected != 0) bound = rings_.attach(domid, connected, false);
-  }
   if (!bound) {
-    // A missing port shows that the domain is gone. A lack of memory or slots does not.
-    const bool gone = bound.error().no_such_port && !told_by_number(domid, domain);
-    return gone ? Reattached::kDomainGone : Reattached::kNotYet;
+    // A guest that resets its event channels may reconnect to our end from another port.
+    const Port moved = hypervisor_->inherited_channel(domid).remote;
+    if (moved != 0 && moved != domain.remote_port) bound = rings_.attach(domid, moved, false);
   }
+  // A missing port does not show that the domain is gone: a soft reset closes all ports.
+  if (!bound) return Reattached::kNotYet;
   connect(domid, Rings::Begin::kResumed);
   return Reattached::kYes;
 }

@@ -22,9 +22,6 @@ enum class RingError : std::uint32_t { kNone = 0, kCommunication = 1, kIndex = 2
 /// Why a ring could not be attached.
 struct AttachError {
   int code = 0;  ///< errno; ENOSPC: no connection slot or event channel is free
-  /// Xen says that no port of the domain waits for us there: who had it may be another life. All
-  /// else (no memory, no descriptor, a page that cannot be mapped) says nothing of who it is.
-  bool no_such_port = false;
 };
 
 class Rings {
@@ -40,6 +37,8 @@ class Rings {
   /// For an introduced domain whose ring is not attached: returns true if the page and port show
   /// that this is not the ring that the previous daemon served. False means "no evidence".
   [[nodiscard]] virtual bool was_replaced(DomId, Port /*remote_port*/) { return false; }
+  /// Returns whether the event channel of the domain's ring, attached or waiting, is still bound.
+  [[nodiscard]] virtual bool is_connected(DomId) { return false; }
   /// Returns false only if it is certain that no VIRQ_DOM_EXC is waiting to be handled.
   [[nodiscard]] virtual bool domain_exception_pending() { return true; }
 
@@ -56,10 +55,10 @@ class Rings {
   /// serve() or detach(). If no session slot is free, output is dropped; call it again later.
   virtual void keep_waiting(DomId, Connection&) {}
 
-  /// Re-INTRODUCE (F3): binds the new port (a failure is tolerated and logged: false), drops
+  /// Re-INTRODUCE (F3): binds the new port (a failure is tolerated and logged), drops
   /// partial input and what was half written, zeroes the indices, clears `error`, revives a frozen
   /// ring. Called after the Server dropped the connection's watches, transactions and output.
-  [[nodiscard]] virtual bool reintroduce(DomId domid, Port remote_port) = 0;
+  virtual void reintroduce(DomId domid, Port remote_port) = 0;
 
   /// Stops serving, unbinds, unmaps. Harmless for a domid without a ring.
   virtual void detach(DomId domid) = 0;
@@ -81,7 +80,7 @@ class NoRings final : public Rings {
     return tl::unexpected(AttachError{.code = ENOSYS});
   }
   void serve(DomId, Connection&, Begin) override {}
-  bool reintroduce(DomId, Port) override { return false; }
+  void reintroduce(DomId, Port) override {}
   void detach(DomId) override {}
   void pause(DomId, bool) override {}
 };

@@ -32,6 +32,12 @@ constexpr unsigned kMaxDoublings = 12;
 /// Whether an error of bind_interdomain() means that the domain has no such unbound port.
 bool is_missing_port(int code) { return code == EINVAL || code == ESRCH || code == ENOENT; }
 
+/// Whether any of the fields that a daemon writes is set.
+bool was_served(protocol::RingPageView page) {
+  return page.features() != 0 || page.load(protocol::kRingReqCons) != 0 ||
+         page.load(protocol::kRingRspProd) != 0;
+}
+
 }  // namespace
 
 RingServer::RingServer(EventLoop& loop, Hypervisor& hypervisor)
@@ -120,34 +126,40 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
   if (!bound) {
     warn(domid, fmt::format("event channel {} cannot be bound: {}", remote_port,
                             std::strerror(bound.error())));
-    return tl::unexpected(
-        AttachError{.code = bound.error(), .no_such_port = is_missing_port(bound.error())});
+    return tl::unexpected(AttachError{.code = bound.error()});
   }
   return *bound;
 }
 
-// A new domain's page is zeroed. A page that was served has the daemon's features in it, which a
-// soft reset preserves.
+// A new domain has a zeroed page or none yet, whereas a soft reset preserves the page. Neither sign
+// suffices alone: a guest may clear its page, and a soft reset closes all ports.
 bool RingServer::was_replaced(DomId domid, Port remote_port) {
   using State = InheritedChannel::State;
   const State channel = hypervisor_.inherited_channel(domid).state;
   if (channel == State::kConnected) return false;
   if (const auto page = hypervisor_.map_ring(domid)) {
-    if (protocol::RingPageView((*page)->bytes()).features() != 0) return false;
-    // A page may also be blank because a C xenstored served it, or because hvmloader cleared it,
-    // which it does unless reconnection is offered.
-    if (channel == State::kClosed) return true;
+    if (was_served(protocol::RingPageView((*page)->bytes()))) return false;
+    // A graceful stop publishes the features again, so the guest has not merely cleared them.
     const auto waiting = waiting_.find(domid);
-    if (waiting == waiting_.end()) return recovered_->sessions.saved_with(domid, kFeatureReconnect);
-    return waiting->second.saved &&
-           (waiting->second.session->slot().peer().features & kFeatureReconnect) != 0;
+    const bool saved_with_features =
+        waiting == waiting_.end()
+            ? recovered_->sessions.saved_with(domid, kFeatureReconnect)
+            : waiting->second.saved &&
+                  (waiting->second.session->slot().peer().features & kFeatureReconnect) != 0;
+    if (saved_with_features) return true;
+  } else if (page.error() != EINVAL) {
+    return false;  // the grant may exist: the failure is ours
   }
   if (channel == State::kClosed) return true;
   if (remote_port == 0) return false;
-  // A domain that has been created but not built has neither page nor port.
   const auto port = hypervisor_.bind_interdomain(domid, remote_port);
   if (port) hypervisor_.unbind(*port);
   return !port && is_missing_port(port.error());
+}
+
+bool RingServer::is_connected(DomId domid) {
+  if (const Ring* ring = find(domid)) return ring->port && hypervisor_.is_connected(*ring->port);
+  return hypervisor_.inherited_channel(domid).state == InheritedChannel::State::kConnected;
 }
 
 HypervisorResult<Port> RingServer::attach_own(DomId domid) {
@@ -212,9 +224,9 @@ void RingServer::begin_anew(Ring& ring) {
   if (page.connection() == protocol::kRingReconnect) page.set_connection(protocol::kRingConnected);
 }
 
-bool RingServer::reintroduce(DomId domid, Port remote_port) {
+void RingServer::reintroduce(DomId domid, Port remote_port) {
   Ring* const ring = find(domid);
-  if (ring == nullptr || ring->connection == nullptr) return false;
+  if (ring == nullptr || ring->connection == nullptr) return;
   if (ring->port) {
     by_port_.erase(*ring->port);
     hypervisor_.unbind(*std::exchange(ring->port, std::nullopt));
@@ -233,7 +245,6 @@ bool RingServer::reintroduce(DomId domid, Port remote_port) {
   begin_anew(*ring);
   notify(*ring);
   queue(*ring);
-  return port.has_value();
 }
 
 void RingServer::detach(DomId domid) {

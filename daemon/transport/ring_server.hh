@@ -66,10 +66,11 @@ class RingServer final : public Rings {
   [[nodiscard]] tl::expected<Port, AttachError> attach(DomId domid, Port remote_port,
                                                        bool honour_page_port) override;
   [[nodiscard]] bool was_replaced(DomId domid, Port remote_port) override;
+  [[nodiscard]] bool is_connected(DomId domid) override;
   [[nodiscard]] bool domain_exception_pending() override;
   void serve(DomId domid, Connection& connection, Begin begin) override;
   void keep_waiting(DomId domid, Connection& connection) override;
-  bool reintroduce(DomId domid, Port remote_port) override;
+  void reintroduce(DomId domid, Port remote_port) override;
   void detach(DomId domid) override;
   void pause(DomId domid, bool paused) override;
   void owes(DomId domid, std::uint32_t credits_back) override;

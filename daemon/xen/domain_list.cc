@@ -20,6 +20,7 @@ namespace {
 // not ask for the newest interface.
 constexpr unsigned kEventChannelCall = 32;
 constexpr unsigned kSysctlCall = 35;
+constexpr unsigned kDomctlCall = 36;
 
 // Xen refuses a sysctl of another version than its own with EACCES. What is asked for here is the
 // same in both.
@@ -68,6 +69,23 @@ struct ListRequest {
 };
 static_assert(offsetof(ListRequest, records) == 16 && offsetof(ListRequest, found) == 24);
 
+/// XEN_DOMCTL_get_domain_state (Xen's domctl.h, since 4.21). It is a stable operation, with
+/// interface version 0, so an older Xen rejects it with EACCES before it reads the command.
+struct StateRequest {
+  std::uint32_t command = 90;
+  std::uint32_t version = 0;
+  std::uint16_t domid = 0;
+  std::array<std::uint16_t, 3> padding{};
+  std::uint16_t state = 0;
+  std::uint16_t capabilities = 0;
+  std::uint32_t must_be_zero = 0;
+  std::uint64_t unique_id = 0;
+};
+static_assert(offsetof(StateRequest, domid) == 8 && offsetof(StateRequest, state) == 16 &&
+              offsetof(StateRequest, unique_id) == 24 && sizeof(StateRequest) == 32);
+
+constexpr std::uint16_t kStateExists = 1U << 0U;
+
 /// No domain has more ports (2^17, of the FIFO interface).
 constexpr Port kMaxPorts = 1U << 17;
 
@@ -89,6 +107,10 @@ DomainInfo translate(const DomainRecord& from) {
   return info;
 }
 
+constexpr const char* kHint =
+    ". hint: a store domain that is not Xen's control domain needs the privilege for "
+    "XEN_SYSCTL_getdomaininfolist; see --master-domid in vxenstored(8)";
+
 tl::unexpected<std::string> refused(std::string_view what) {
   return tl::unexpected(std::string(what) + ": " + std::strerror(errno));
 }
@@ -99,6 +121,7 @@ struct DomainList::Calls {
   xencall_handle* handle = nullptr;
   std::byte* memory = nullptr;  // kPages
   std::uint32_t version = kVersions.front();
+  bool has_unique_ids = false;
 
   [[nodiscard]] const DomainRecord* records() const noexcept {
     return reinterpret_cast<const DomainRecord*>(memory + kPage);
@@ -116,6 +139,17 @@ struct DomainList::Calls {
     }
     std::memcpy(&request, memory, sizeof request);
     return std::min(request.found, room);
+  }
+
+  /// Returns 0 if Xen does not report one. `domid` must be an ordinary domid: with DOMID_INVALID
+  /// the call would consume a change notification.
+  [[nodiscard]] std::uint64_t unique_id(DomId domid) const {
+    StateRequest request{.domid = domid};
+    std::memset(memory, 0, kPage);
+    std::memcpy(memory, &request, sizeof request);
+    if (xencall1(handle, kDomctlCall, reinterpret_cast<std::uintptr_t>(memory)) != 0) return 0;
+    std::memcpy(&request, memory, sizeof request);
+    return request.domid == domid && (request.state & kStateExists) != 0 ? request.unique_id : 0;
   }
 
   [[nodiscard]] HypervisorResult<evtchn_status_t> status(Port port) const {
@@ -147,12 +181,18 @@ tl::expected<DomainList, std::string> DomainList::open() {
   for (const std::uint32_t version : kVersions) {
     calls->version = version;
     const auto count = calls->list(0, 1);
-    if (count) return DomainList(std::move(calls));
+    if (count) {
+      calls->has_unique_ids = *count != 0 && calls->unique_id(calls->records()->domid) != 0;
+      return DomainList(std::move(calls));
+    }
     errno = count.error();
+    if (errno == EPERM) return tl::unexpected(refused("the list of domains").value() + kHint);
     if (errno != EACCES) return refused("the list of domains");
   }
-  return refused(
+  // FLASK also denies a hypercall with EACCES.
+  const auto error = refused(
       "the list of domains as Xen 4.17 to 4.22 give it, with versions 0x15 and 0x16 of sysctl");
+  return tl::unexpected(error.value() + kHint);
 }
 
 HypervisorResult<std::optional<DomainInfo>> DomainList::one(DomId domid) const {
@@ -160,7 +200,10 @@ HypervisorResult<std::optional<DomainInfo>> DomainList::one(DomId domid) const {
   if (!count) return tl::unexpected(count.error());
   // The call answers with the first domain from `domid` on, which may be a later one.
   if (*count == 0 || calls_->records()->domid != domid) return std::nullopt;
-  return translate(*calls_->records());
+  DomainInfo info = translate(*calls_->records());
+  // Read last: if the domid is reused between the two calls, the result identifies the new domain.
+  if (calls_->has_unique_ids) info.unique_id = calls_->unique_id(domid);
+  return info;
 }
 
 HypervisorResult<std::vector<DomainInfo>> DomainList::all() const {

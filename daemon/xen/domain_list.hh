@@ -1,4 +1,4 @@
-// Asks Xen which domains exist, and which event channels we have: the two hypercalls that the
+// Asks Xen which domains exist, and which event channels we have: the hypercalls that the
 // daemon makes itself. libxenctrl has them too, but another file name with each release of Xen.
 #pragma once
 
@@ -33,7 +33,7 @@ class DomainList {
 
   /// Nothing if Xen does not know the domid. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> one(DomId domid) const;
-  /// All, by ascending domid. Errors: an errno.
+  /// All, by ascending domid, without unique ids. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> all() const;
   /// Nothing if the port is closed or of a kind that EventChannel does not describe. Errors: an
   /// errno; EINVAL if the port is out of range.

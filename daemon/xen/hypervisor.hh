@@ -22,11 +22,14 @@ namespace vxs::daemon {
 /// An event-channel port: ours ("local") or the other domain's ("remote").
 using Port = std::uint32_t;
 
+/// Xen's SHUTDOWN_suspend.
+inline constexpr std::uint8_t kShutdownSuspend = 2;
+
 /// A domain as Xen knows it now.
 struct DomainInfo {
   DomId domid = 0;
   std::array<std::uint8_t, 16> handle{};  ///< its UUID; the toolstack may change it at any time
-  std::uint64_t unique_id = 0;            ///< of this life; 0: Xen has none (before 4.21)
+  std::uint64_t unique_id = 0;            ///< 0 before Xen 4.21, and in domains()
   bool shutdown = false;                  ///< shut down or crashed, not yet destroyed
   std::uint8_t shutdown_reason = 0;       ///< Xen's SHUTDOWN_*, if it is
   bool dying = false;                     ///< being destroyed: as good as gone (F7)
@@ -81,6 +84,8 @@ class Hypervisor {
   /// VIRQ_DOM_EXC: some domain shut down or died.
   [[nodiscard]] virtual HypervisorResult<Port> bind_domain_exception() = 0;
   virtual void unbind(Port local) = 0;
+  /// Queries Xen. Returns false once the other end has been closed, and if the query fails.
+  [[nodiscard]] virtual bool is_connected(Port /*local*/) { return false; }
 
   /// Queries Xen. Call it before bind_interdomain(), which claims the channel.
   [[nodiscard]] virtual InheritedChannel inherited_channel(DomId) { return {}; }
@@ -97,7 +102,8 @@ class Hypervisor {
   // --- domains -----------------------------------------------------------------
   /// Nothing if Xen does not know the domid.
   [[nodiscard]] virtual HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) = 0;
-  /// All of them, by ascending domid. Too expensive to call per request.
+  /// All of them, by ascending domid, without unique ids, which cost one hypercall each. Too
+  /// expensive to call per request.
   [[nodiscard]] virtual HypervisorResult<std::vector<DomainInfo>> domains() = 0;
 };
 

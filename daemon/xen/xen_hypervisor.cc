@@ -151,6 +151,11 @@ void XenHypervisor::unmask(Port local) { (void)xenevtchn_unmask(events_.get(), l
 void XenHypervisor::notify(Port local) { (void)xenevtchn_notify(events_.get(), local); }
 void XenHypervisor::unbind(Port local) { (void)xenevtchn_unbind(events_.get(), local); }
 
+bool XenHypervisor::is_connected(Port local) {
+  const auto channel = list_.event_channel(local);
+  return channel && *channel && (*channel)->kind == EventChannel::Kind::kInterdomain;
+}
+
 HypervisorResult<Port> XenHypervisor::bind_interdomain(DomId domid, Port remote) {
   const auto kept = claim(domid, [remote](const EventChannel& one) {
     return one.kind == EventChannel::Kind::kInterdomain && one.remote == remote;

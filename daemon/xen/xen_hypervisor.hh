@@ -46,6 +46,7 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] HypervisorResult<Port> bind_interdomain(DomId domid, Port remote) override;
   [[nodiscard]] HypervisorResult<Port> bind_domain_exception() override;
   void unbind(Port local) override;
+  [[nodiscard]] bool is_connected(Port local) override;
   [[nodiscard]] InheritedChannel inherited_channel(DomId domid) override;
   void drop_unclaimed(const std::set<DomId>& keep = {}) override;
 

@@ -244,10 +244,15 @@ TEST_F(WhileDown, A20_AGuestThatConnectsAnewBeginsAnew) {
 TEST_F(WhileDown, F3_AGuestThatIsResetAndIntroducedAgainBeginsAnew) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   const std::uint32_t tx = begin_much(guest());
+  machine_.shutdown(kGuest, support::kSoftReset);
+  ASSERT_TRUE(hears(dom0_, {"@releaseDomain/5", "gone"}));
   hold_down();
-  machine_.soft_reset(kGuest);
-  guest().start_over();
+  ASSERT_TRUE(machine_.machine().soft_reset(kGuest));
   go_on();
+  // xenopsd reads from the store before it allocates the new port.
+  EXPECT_EQ(read(dom0_, "/shared/of-5"), "v");
+  ASSERT_TRUE(machine_.machine().alloc_store_port(kGuest));
+  guest().start_over();
   EXPECT_EQ(dom0_.call(support::kIntroduce, guest().introduction()).error(), "");
   EXPECT_EQ(dom0_.drain(100ms), std::vector<Event>{}) << "the domain did not die";
   EXPECT_EQ(end(guest(), tx), "ENOENT");
@@ -255,6 +260,32 @@ TEST_F(WhileDown, F3_AGuestThatIsResetAndIntroducedAgainBeginsAnew) {
   EXPECT_EQ(guest().drain(100ms), std::vector<Event>{}) << "its watches are gone";
   EXPECT_EQ(read(guest(), "/shared/half"), "ENOENT");
   EXPECT_EQ(read(guest(), "/shared/of-5"), "v");
+  machine_.shutdown(kGuest, support::kReboot);
+  EXPECT_TRUE(hears(dom0_, {"@releaseDomain/5", "gone"}));
+}
+
+TEST_F(WhileDown, F3_ACancelledSuspendKeepsWatchesAndTransactions) {
+  ASSERT_EQ(watch(guest(), "/shared/watched", "kept"), "");
+  const std::uint32_t tx = begin(guest());
+  machine_.shutdown(kGuest, support::kSuspend);
+  ASSERT_TRUE(hears(dom0_, {"@releaseDomain/5", "gone"}));
+  hold_down();
+  machine_.resume(kGuest);
+  go_on();
+  EXPECT_EQ(dom0_.call(support::kIntroduce, guest().introduction()).error(), "");
+  EXPECT_EQ(watch(guest(), "/shared/watched", "kept"), "EEXIST");
+  EXPECT_EQ(end(guest(), tx), "");
+}
+
+TEST_F(WhileDown, AGuestThatMovedToAnotherPortIsServed) {
+  ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
+  const auto port = machine_.machine().move_store_port(kGuest);
+  ASSERT_TRUE(port);
+  guest().start_over();
+  hold_down();
+  go_on();
+  EXPECT_EQ(read(guest(), "/shared/of-5"), "v");
+  EXPECT_EQ(machine_.machine().port_status(kGuest, *port)->kind, fakexen::kInterdomain);
 }
 
 TEST_F(WhileDown, A10_AGuestThatOnlyWaitsIsAnsweredOnceAndInOrder) {
@@ -382,6 +413,36 @@ TEST_F(FullRestart, F8_AnUnprovenHandleChangeIsANewDomainAndIsLogged) {
   WireClient dom0(daemon_.socket_path());
   EXPECT_EQ(read(dom0, "/local/domain/5/mine"), "ENOENT");
   EXPECT_TRUE(logs("domain 5 is treated as a new domain: its handle changed"));
+}
+
+TEST(UniqueId, F8_J7_IdentifiesADomainAfterAFullRestart) {
+  support::FakeMachine machine;
+  support::VxenstoredOptions options{.parent_dir = "/dev/shm", .machine = machine.dir()};
+  options.env["FAKEXEN_SYSCTL"] = "0x16";
+  support::VxenstoredProcess daemon(options);
+  const auto read_node = [&] {
+    WireClient dom0(daemon.socket_path());
+    return read(dom0, "/local/domain/5/mine");
+  };
+  {
+    FakeGuest guest(machine.machine(), machine.create_domain(5).domid);
+    WireClient dom0(daemon.socket_path());
+    ASSERT_EQ(support::make_home(dom0, 5), "");
+    ASSERT_EQ(dom0.call(support::kIntroduce, guest.introduction()).error(), "");
+    ASSERT_EQ(write(guest, "mine", "v"), "");
+  }
+  ASSERT_TRUE(daemon.terminate());
+  machine.set_handle(5, {0xa1});
+  daemon.restart();
+  EXPECT_EQ(read_node(), "v");
+
+  ASSERT_TRUE(daemon.terminate());
+  machine.destroy(5);
+  ASSERT_TRUE(machine.gone(5));
+  FakeGuest successor(machine.machine(), machine.create_domain(5, {0xa1}).domid);
+  successor.page().set(GuestPage::kReqCons, 1);  // the page looks as if it had been served
+  daemon.restart();
+  EXPECT_EQ(read_node(), "ENOENT");
 }
 
 // -------------------------------------------------------------------------------------- slots

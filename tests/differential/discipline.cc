@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tests/support/fake_machine.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::differential {
@@ -105,6 +106,10 @@ bool Discipline::admits(const Step& step) const {
       (open_count() > 0 || is_target(step))) {
     return false;
   }
+  if (step.kind == Kind::kRequest && step.type == support::kIntroduce) {
+    const auto domids = domids_in(step);
+    if (!domids.empty() && suspended_[guest_of(domids.front())]) return false;
+  }
   if (step.slot >= 0 && step.kind != Kind::kStart && !is_open(step.client, step.slot)) return false;
   switch (step.kind) {
     case Kind::kStart:
@@ -130,6 +135,7 @@ void Discipline::look(const World& world) {
   world_ = world;
   for (unsigned client = 0; client < kClients; ++client) {
     if (!world_.reachable[client]) close_all(client);
+    if (!world_.reachable[client]) suspended_[client] = false;
     if (!world_.exists[client]) targets_[client].clear();
   }
 }
@@ -144,6 +150,9 @@ void Discipline::ran(const Step& step, bool succeeded) {
       return;
     case Kind::kReconnect:
       close_all(step.client);
+      return;
+    case Kind::kShutdown:
+      if (step.type == support::kSuspend) suspended_[guest_of(domids_in(step).front())] = true;
       return;
     case Kind::kBurst:
     case Kind::kRequest:

@@ -66,6 +66,9 @@ class Discipline {
   World world_;
   // All a guest ever had as target: 4.17 keeps the former ones too.
   std::array<std::set<uint32_t>, kClients> targets_;
+  // Guests that suspended and have kept their channel. After a cancelled suspend 4.17 resets the
+  // ring at INTRODUCE and vxenstored does not (F3), which no repair could reconcile.
+  std::array<bool, kClients> suspended_{};
   std::array<std::array<std::optional<std::string>, kSlots>, kClients> open_;
   std::set<std::string, std::less<>> missing_{kRegions.begin(), kRegions.end()};
 };

@@ -262,6 +262,18 @@ bool shutdown_and_death(const Difference& d) {
                     });
 }
 
+// 4.17 ignores further shutdowns until RESUME, and announces one at the next VIRQ after it.
+bool shutdown_after_resumption(const Difference& d) {
+  if (!d.subject.resumed_silently || !replies_agree(d.step, d.reference, d.subject)) return false;
+  if (is(d, support::kResume)) return same_events(d);
+  const auto only_releases = [](const auto& events) {
+    return std::all_of(events.begin(), events.end(),
+                       [](const auto& event) { return event.path.starts_with("@releaseDomain"); });
+  };
+  return (d.step.kind == Kind::kShutdown || is(d, support::kIntroduce)) && quiet(d.reference) &&
+         std::all_of(d.subject.events.begin(), d.subject.events.end(), only_releases);
+}
+
 // Where nodes of one lie below those of another that dies with it, who goes first decides whether
 // they go on their own.
 bool order_of_two_deaths(const Difference& d) {
@@ -354,7 +366,7 @@ void set_same_permissions(Lockstep& pair, const Difference& d) {
   pair.subject().quietly(d.step, support::kSetPerms, payload);
 }
 
-constexpr std::array<Intended, 27> kIntended{{
+constexpr std::array<Intended, 28> kIntended{{
     {"B9", "WATCH with a depth: EINVAL; accepted, sockets have feature 4", depth_watch, unwatch},
     {"C5", "a path of 2049 to 3072 bytes: EINVAL; allowed to the privileged", long_path, unwatch},
     {"B18", "GET_DOMAIN_PATH of no domid: what atoi makes of it; EINVAL", domain_path_of_junk,
@@ -385,6 +397,8 @@ constexpr std::array<Intended, 27> kIntended{{
      order_of_two_deaths, nullptr},
     {"D18", "a shutdown and a death seen at one look: one @releaseDomain; one each",
      shutdown_and_death, nullptr},
+    {"F13", "a shutdown after a resumption without RESUME: no @releaseDomain; one",
+     shutdown_after_resumption, nullptr},
     {"C16", "permission entries of the dead: shown, without effect; gone", entries_of_the_dead,
      nullptr},
     {"C16", "generation of a node with entries of the dead: the same; another",

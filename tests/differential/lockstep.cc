@@ -116,6 +116,11 @@ void Side::run_machine(const Step& step) {
     }
     const auto reason = static_cast<support::ShutdownReason>(step.type);
     if (step.kind == Kind::kShutdown) machine.shutdown(domid, reason);
+    const bool resumes = step.kind == Kind::kResumeDomain || step.kind == Kind::kSoftReset;
+    if (resumes && machine.machine().domain(domid)->shutdown) {
+      resumed_silently_[guest_of(domid)] = true;
+    }
+    if (step.kind == Kind::kCreate) resumed_silently_[guest_of(domid)] = false;
     if (step.kind == Kind::kResumeDomain) machine.resume(domid);
     if (step.kind == Kind::kSoftReset) machine.soft_reset(domid);
     if (step.kind == Kind::kDestroy) guest.reset();
@@ -158,6 +163,8 @@ void Side::send(const Step& step) {
 }
 
 void Side::receive(const Step& step, Observation& seen) {
+  const auto domids = domids_in(step);
+  seen.resumed_silently = !domids.empty() && resumed_silently_[guest_of(domids.front())];
   if (of_machine(step.kind)) return;
   support::FrameClient& client = *clients_[step.client];
   seen.reply = client.reply();
@@ -173,6 +180,12 @@ void Side::receive(const Step& step, Observation& seen) {
   if (seen.reply.is_error()) return;
   if (step.kind == Kind::kRequest && step.type == support::kIntroduce) meet(step);
   if (step.kind == Kind::kRequest && step.type == support::kRelease) ++deaths_;
+  if (step.kind == Kind::kRequest && step.type == support::kResume && seen.resumed_silently) {
+    // If the domain has shut down again, vxenstored has announced it; 4.17 needs another VIRQ.
+    resumed_silently_[guest_of(domids.front())] = false;
+    server_->machine()->raise_domain_exception();
+    settle({});
+  }
   if (part || step.kind == Kind::kListAll) note_generation(step, seen);
   if (step.kind == Kind::kListAll) receive_list(step, seen);
 }

@@ -37,6 +37,8 @@ struct Observation {
   std::string generation;
   // A guest's entries went (C16) since that last one.
   bool death_since = false;
+  // The step names a domain that was shut down and then resumed, without a RESUME since (F13).
+  bool resumed_silently = false;
   // Events of each client, those of the requester in front of its reply first.
   std::array<std::vector<support::Event>, kClients> events;
   // Whom the daemon is connected to after the step.
@@ -88,7 +90,8 @@ class Side {
     std::size_t deaths;
   };
   std::map<std::string, Look, std::less<>> looks_;  // at generations, by path
-  std::size_t deaths_ = 0;                          // of guests, and releases
+  std::array<bool, kClients> resumed_silently_{};
+  std::size_t deaths_ = 0;  // of guests, and releases
 };
 
 // What the reference and the subject made of a step they disagree on.

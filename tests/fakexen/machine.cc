@@ -167,8 +167,8 @@ Result<void> Machine::shutdown(uint32_t domid, uint32_t reason) {
     const Lock lock(*state_);
     DomainState* domain = find(domid);
     if (domain == nullptr || domain->dying != 0) return tl::unexpected(ESRCH);
+    if (domain->shutdown == 0) domain->reason = reason;
     domain->shutdown = 1;
-    domain->reason = reason;
     delivery = signal_virq(kVirqDomExc);
   }
   finish(delivery);
@@ -214,20 +214,48 @@ Result<void> Machine::destroy(std::span<const uint32_t> domids) {
   return {};
 }
 
-Result<Port> Machine::soft_reset(uint32_t domid) {
+Result<void> Machine::soft_reset(uint32_t domid) {
+  const auto before = domain(domid);
+  if (before && !before->shutdown) return tl::unexpected(EINVAL);
+  if (const auto closed = reset_ports(domid); !closed) return closed;
+  return resume(domid);
+}
+
+Result<void> Machine::reset_ports(uint32_t domid) {
+  const Lock lock(*state_);
+  DomainState* domain = find(domid);
+  if (domain == nullptr || domain->dying != 0 || domid == 0) return tl::unexpected(ESRCH);
+  for (Port one = 1; one < kGuestPorts; ++one) close_locked(*domain, one);
+  return {};
+}
+
+Result<Port> Machine::alloc_store_port(uint32_t domid) {
   Delivery ring;
   Port port = 0;
   {
     const Lock lock(*state_);
     DomainState* domain = find(domid);
     if (domain == nullptr || domain->dying != 0 || domid == 0) return tl::unexpected(ESRCH);
-    for (Port one = 1; one < kGuestPorts; ++one) close_locked(*domain, one);
-    domain->shutdown = domain->reason = 0;
     ring = connect_kernel(*domain);
     port = domain->store_port;
   }
   finish(ring);
   return port;
+}
+
+Result<Port> Machine::move_store_port(uint32_t domid) {
+  const Lock lock(*state_);
+  DomainState* domain = find(domid);
+  if (domain == nullptr) return tl::unexpected(ESRCH);
+  PortState* const from = port_of(*domain, domain->store_port);
+  if (from == nullptr || from->kind != kInterdomain) return tl::unexpected(EINVAL);
+  const auto to = free_port(*domain);
+  if (!to) return to;
+  port_of(*find(from->remote_domid), from->remote_port)->remote_port = *to;
+  *port_of(*domain, *to) = *from;
+  *from = {};
+  domain->store_port = *to;
+  return to;
 }
 
 std::optional<Domain> Machine::next_domain(uint32_t first) {

@@ -66,7 +66,8 @@ class Machine {
   /// A fresh page of zeros, and a port that waits for dom0 to connect. EINVAL for a reserved domid,
   /// EEXIST if it is taken, also by one that is dying; ENOSPC.
   Result<Domain> create_domain(uint32_t domid, const Uuid& handle, bool has_ring = true);
-  /// As a SCHEDOP_shutdown of the guest; raises VIRQ_DOM_EXC. ESRCH.
+  /// As a SCHEDOP_shutdown of the guest; raises VIRQ_DOM_EXC. A domain that is already shut down
+  /// keeps its reason. ESRCH.
   Result<void> shutdown(uint32_t domid, uint32_t reason);
   /// As XEN_DOMCTL_setdomainhandle: raises no VIRQ, and leaves pages and ports alone. ESRCH.
   Result<void> set_handle(uint32_t domid, const Uuid& handle);
@@ -76,9 +77,16 @@ class Machine {
   /// gone, with another VIRQ, once nobody maps its page any more. ESRCH if one does not exist; the
   /// others are destroyed.
   Result<void> destroy(std::span<const uint32_t> domids);
-  /// As XEN_DOMCTL_soft_reset: all ports close, shutdown is undone, page and domid stay. The new
-  /// store port.
-  Result<Port> soft_reset(uint32_t domid);
+  /// As XEN_DOMCTL_soft_reset: closes all ports, allocates none, and ends the shutdown. The page
+  /// and the domid stay. ESRCH; EINVAL unless the domain is shut down.
+  Result<void> soft_reset(uint32_t domid);
+  /// As EVTCHNOP_reset: closes all ports. ESRCH.
+  Result<void> reset_ports(uint32_t domid);
+  /// Allocates a new store port, as the toolstack does after a soft reset. ESRCH.
+  Result<Port> alloc_store_port(uint32_t domid);
+  /// The guest closes its connected store port and binds a different port to the same remote end,
+  /// as Windows does. Returns the new store port. ESRCH, EINVAL, ENOSPC.
+  Result<Port> move_store_port(uint32_t domid);
   /// The first domain whose domid is not below `first`; dying ones count.
   std::optional<Domain> next_domain(uint32_t first);
   std::optional<Domain> domain(uint32_t domid);

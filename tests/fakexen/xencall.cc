@@ -12,6 +12,7 @@ extern "C" {
 #include <map>
 #include <memory>
 
+#include "tests/fakexen/domains.hh"
 #include "tests/fakexen/the_machine.hh"
 
 struct xencall_handle {
@@ -44,6 +45,9 @@ bool reaches(const xencall_handle& handle, uint64_t address, size_t size) {
 
 int list_domains(const xencall_handle& handle, xen_sysctl& call) {
   if (call.interface_version != sysctl_version()) return fail(EACCES);
+  if (vxs::fakexen::the_domid() != 0 && std::getenv("FAKEXEN_PRIVILEGED") == nullptr) {
+    return fail(EPERM);
+  }
   if (call.cmd != XEN_SYSCTL_getdomaininfolist) return fail(ENOSYS);
   auto& list = call.u.getdomaininfolist;
   uint64_t buffer = 0;
@@ -53,6 +57,31 @@ int list_domains(const xencall_handle& handle, xen_sysctl& call) {
                                           reinterpret_cast<xc_domaininfo_t*>(buffer));
   if (found < 0) return -1;
   list.num_domains = static_cast<uint32_t>(found);
+  return 0;
+}
+
+// XEN_DOMCTL_get_domain_state, since Xen 4.21. The installed headers may be older.
+constexpr uint32_t kGetDomainState = 90;
+struct DomainStateReply {
+  uint16_t state;  // 1: exists, 2: shut down, 8: dead
+  uint16_t caps;
+  uint32_t pad0;
+  uint64_t unique_id;
+};
+
+int get_domain_state(xen_domctl& call) {
+  if (sysctl_version() < 0x16 || call.interface_version != 0) return fail(EACCES);
+  if (call.cmd != kGetDomainState) return fail(EACCES);   // version 0 is for stable operations only
+  if (call.domain == DOMID_INVALID) return fail(ENOSYS);  // change notifications are not modelled
+  const auto domain = vxs::fakexen::next_domain(call.domain);
+  if (!domain || domain->domid != call.domain) return fail(ESRCH);
+  DomainStateReply reply{};
+  std::memcpy(&reply, call.u.pad, sizeof reply);
+  if (reply.pad0 != 0) return fail(EINVAL);
+  reply.state = static_cast<uint16_t>(1 | (domain->shutdown ? 2 : 0) | (domain->dying ? 8 : 0));
+  // Xen's ids are pseudo-random and use all 64 bits.
+  reply.unique_id = ((uint64_t{domain->life} << 16 | domain->domid) + 1) * 0x9E3779B97F4A7C15;
+  std::memcpy(call.u.pad, &reply, sizeof reply);
   return 0;
 }
 
@@ -81,6 +110,10 @@ void xencall_free_buffer_pages(xencall_handle* handle, void* buffer, size_t) {
 }
 
 int xencall1(xencall_handle* handle, unsigned operation, uint64_t argument) {
+  if (operation == __HYPERVISOR_domctl) {
+    if (!reaches(*handle, argument, sizeof(xen_domctl))) return fail(EFAULT);
+    return get_domain_state(*reinterpret_cast<xen_domctl*>(argument));
+  }
   if (operation != __HYPERVISOR_sysctl) return fail(ENOSYS);
   if (!reaches(*handle, argument, sizeof(xen_sysctl))) return fail(EFAULT);
   return list_domains(*handle, *reinterpret_cast<xen_sysctl*>(argument));

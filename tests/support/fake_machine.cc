@@ -65,7 +65,10 @@ bool FakeMachine::heard(std::chrono::milliseconds timeout) {
 }
 
 fakexen::Port FakeMachine::soft_reset(uint32_t domid) {
-  return checked(machine_.soft_reset(domid), "soft_reset");
+  const auto domain = machine_.domain(domid);
+  const bool shut_down = domain && domain->shutdown;
+  checked(shut_down ? machine_.soft_reset(domid) : machine_.reset_ports(domid), "soft_reset");
+  return checked(machine_.alloc_store_port(domid), "alloc_store_port");
 }
 
 }  // namespace vxs::support

@@ -44,7 +44,8 @@ class FakeMachine {
   bool gone(uint32_t domid, std::chrono::milliseconds timeout = kPatience);
   // Whether whoever has VIRQ_DOM_EXC took all of it and unmasked it, waiting at most `timeout`.
   bool heard(std::chrono::milliseconds timeout = kPatience);
-  // All event channels close and the domain runs on; the new port for Xenstore.
+  // Closes all ports, by a soft reset if the domain is shut down and by EVTCHNOP_reset otherwise.
+  // Then allocates a new store port and returns it.
   fakexen::Port soft_reset(uint32_t domid);
   // VIRQ_DOM_EXC without a reason.
   void raise_domain_exception() { machine_.raise_virq(fakexen::kVirqDomExc); }

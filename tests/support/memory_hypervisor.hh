@@ -64,6 +64,21 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     domain.channels.clear();
     raise_domain_exception();
   }
+  void shutdown(DomId domid, std::uint8_t reason) {
+    daemon::DomainInfo& info = at(domid).info;
+    if (std::exchange(info.shutdown, true)) return;
+    info.shutdown_reason = reason;
+    raise_domain_exception();
+  }
+  // XEN_DOMCTL_resumedomain: raises no VIRQ.
+  void resume(DomId domid) { at(domid).info.shutdown = false; }
+  // XEN_DOMCTL_soft_reset: closes all ports and allocates none.
+  void soft_reset(DomId domid) {
+    if (!at(domid).info.shutdown) throw std::logic_error("the domain is not shut down");
+    close_channels_to(domid);
+    at(domid).channels.clear();
+    resume(domid);
+  }
   // XEN_DOMCTL_setdomainhandle: raises no VIRQ.
   void set_handle(DomId domid, std::uint8_t first_byte) { at(domid).info.handle = {first_byte}; }
   // The guest signals on its port. Lost if nobody has bound it, as on Xen.
@@ -174,6 +189,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     ports_[virq_] = {};
     return virq_;
   }
+  bool is_connected(Port local) override { return ports_.at(local).remote != 0; }
   daemon::InheritedChannel inherited_channel(DomId domid) override {
     using State = daemon::InheritedChannel::State;
     daemon::InheritedChannel found;
@@ -225,7 +241,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   daemon::HypervisorResult<std::vector<daemon::DomainInfo>> domains() override {
     reap();
     std::vector<daemon::DomainInfo> all;
-    for (const auto& [domid, domain] : domains_) all.push_back(domain.info);
+    for (const auto& [domid, domain] : domains_) all.emplace_back(domain.info).unique_id = 0;
     return all;
   }
 

@@ -328,7 +328,8 @@ void Toolstack::reconnect(Guest& guest, Time now) {
 
 void Toolstack::soft_reset(Guest& guest, Time now) {
   count(counts_.reintroduced);
-  checked(machine_.soft_reset(guest.domid), "soft_reset");
+  checked(machine_.reset_ports(guest.domid), "reset_ports");
+  checked(machine_.alloc_store_port(guest.domid), "alloc_store_port");
   guest.ring->start_over();
   enter(guest, Phase::kIntroducing, now);
   introduce(guest, false);

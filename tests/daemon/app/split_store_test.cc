@@ -52,6 +52,7 @@ class SplitStore : public testing::Test {
     options.args = {"--history", "off", "--master-domid", std::to_string(kStore)};
     options.args.insert(options.args.end(), args.begin(), args.end());
     options.env["FAKEXEN_DOMID"] = std::to_string(kStore);
+    options.env["FAKEXEN_PRIVILEGED"] = "1";
     options.machine = machine_.dir();
     daemon_.emplace(options);
   }

@@ -98,13 +98,42 @@ TEST_F(Death, F8_J7_AnotherHandleOrUniqueIdIsAnotherLife) {
 
   hypervisor.make(6, 1, 100);
   EXPECT_EQ(introduce(6), "OK");
-  EXPECT_EQ(rings.rings.at(6).connection->caller().incarnation, 100U);
+  EXPECT_EQ(run->domains.find(6)->unique_id, 100U);
   hypervisor.set_handle(6, 2);
   scan();
   EXPECT_EQ(is_introduced(6), "T");
-  hypervisor.exist[6].unique_id = 101;
+  hypervisor.make(6, 2, 101);
   scan();
   EXPECT_EQ(is_introduced(6), "F");
+}
+
+TEST_F(Death, F8_J7_AUniqueIdIdentifiesADomainWithoutARing) {
+  hypervisor.make(5, 1, 100);
+  EXPECT_EQ(put("/a", {"n5"}), "OK");
+  hypervisor.set_handle(5, 2);
+  scan();
+  EXPECT_EQ(read(*dom0, "/a"), "v");
+  hypervisor.make(5, 2, 101);
+  scan();
+  EXPECT_EQ(read(*dom0, "/a"), "ENOENT");
+}
+
+TEST_F(Death, ScansDoNotQueryEachIntroducedDomain) {
+  hypervisor.make(5, 1, 100);
+  EXPECT_EQ(introduce(5), "OK");
+  hypervisor.questions = 0;
+  scan();
+  server().lifecycle().refresh_handles();
+  EXPECT_EQ(hypervisor.questions, 0);
+}
+
+TEST_F(Death, F8_AReleasedDomainGetsANewIncarnationDespiteItsUniqueId) {
+  hypervisor.make(5, 1, 100);
+  EXPECT_EQ(introduce(5), "OK");
+  const Incarnation first = run->domains.find(5)->incarnation;
+  EXPECT_EQ(release(5), "OK");
+  EXPECT_EQ(introduce(5), "OK");
+  EXPECT_NE(run->domains.find(5)->incarnation, first);
 }
 
 TEST_F(Death, F8_LivesNeverShareAnIncarnation) {

@@ -41,7 +41,7 @@ class FakeHypervisor final : public daemon::Hypervisor {
   std::vector<daemon::DomainInfo> list() {
     reuse_domids();
     std::vector<daemon::DomainInfo> all;
-    for (const auto& [domid, info] : exist) all.push_back(info);
+    for (const auto& [domid, info] : exist) all.emplace_back(info).unique_id = 0;
     return all;
   }
 
@@ -94,6 +94,7 @@ class FakeRings final : public daemon::Rings {
   };
   std::map<DomId, Ring> rings;
   std::set<DomId> broken;               // no such port
+  std::set<DomId> replaced;             // the page and port are those of a new domain
   std::set<DomId> short_of;             // no memory for it
   std::set<daemon::Port> unbindable;    // at a re-introduction
   std::map<DomId, daemon::Port> pages;  // evtchn_port of the page (A23)
@@ -104,13 +105,14 @@ class FakeRings final : public daemon::Rings {
     if (short_of.contains(domid)) return tl::unexpected(daemon::AttachError{.code = ENOMEM});
     if (rings.contains(domid)) return tl::unexpected(daemon::AttachError{.code = EBUSY});
     if (broken.contains(domid) || unbindable.contains(port)) {
-      return tl::unexpected(daemon::AttachError{.code = EINVAL, .no_such_port = true});
+      return tl::unexpected(daemon::AttachError{.code = EINVAL});
     }
     if (honour && pages.contains(domid)) port = pages[domid];
     rings[domid] = Ring{.port = port};
     log.push_back("attach " + std::to_string(domid) + " " + std::to_string(port));
     return port;
   }
+  bool was_replaced(DomId domid, daemon::Port) override { return replaced.contains(domid); }
   void serve(DomId domid, daemon::Connection& connection, Begin begin) override {
     rings.at(domid).connection = &connection;
     if (connection.outbox.end() == 0) with_output(connection);
@@ -119,10 +121,9 @@ class FakeRings final : public daemon::Rings {
   void keep_waiting(DomId, daemon::Connection& connection) override {
     if (connection.outbox.end() == 0) with_output(connection);
   }
-  bool reintroduce(DomId domid, daemon::Port port) override {
+  void reintroduce(DomId domid, daemon::Port port) override {
     rings.at(domid).port = port;
     log.push_back("again " + std::to_string(domid) + " " + std::to_string(port));
-    return !unbindable.contains(port);
   }
   void detach(DomId domid) override {
     if (rings.erase(domid) != 0) log.push_back("detach " + std::to_string(domid));

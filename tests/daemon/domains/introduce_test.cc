@@ -139,6 +139,66 @@ TEST_F(Introduce, F13_ResumeLetsAShutdownBeToldAgain) {
   EXPECT_THAT(heard(*dom0), ElementsAre("@releaseDomain r"));
 }
 
+class Resumption : public Introduce {
+ protected:
+  static constexpr std::uint8_t kReboot = 1, kSuspend = 2, kCrash = 3, kSoftReset = 5;
+
+  Resumption() {
+    (void)guest(5);
+    EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
+  }
+  /// Returns the number of events that the shutdown causes.
+  std::size_t shut_down(std::uint8_t reason) {
+    hypervisor.exist[5].shutdown = true;
+    hypervisor.exist[5].shutdown_reason = reason;
+    scan();
+    return heard(*dom0).size();
+  }
+  void resume_in_xen() { hypervisor.exist[5].shutdown = false; }
+};
+
+TEST_F(Resumption, F13_ASecondIntroduceEndsAShutdown) {
+  for (const std::uint8_t reason : {kSoftReset, kSoftReset, kSuspend, kReboot}) {
+    EXPECT_EQ(shut_down(reason), 1U);
+    resume_in_xen();
+    EXPECT_EQ(introduce(5), "OK");
+    EXPECT_FALSE(run->domains.find(5)->shutdown_seen);
+    EXPECT_THAT(heard(*dom0), IsEmpty());
+  }
+}
+
+TEST_F(Resumption, F13_AScanThatFindsTheDomainRunningEndsAShutdown) {
+  EXPECT_EQ(shut_down(kSuspend), 1U);
+  resume_in_xen();
+  scan();
+  EXPECT_THAT(heard(*dom0), IsEmpty());
+  EXPECT_EQ(shut_down(kSuspend), 1U);
+}
+
+TEST_F(Resumption, F13_ACrashBeforeResumeOrIntroduceIsAnnouncedOnce) {
+  for (const bool xenopsd : {false, true}) {
+    EXPECT_EQ(shut_down(kSuspend), 1U);
+    resume_in_xen();
+    EXPECT_EQ(shut_down(kCrash), 0U);
+    EXPECT_EQ(xenopsd ? introduce(5) : call(*dom0, wire::kResume, {"5"}), "OK");
+    EXPECT_THAT(heard(*dom0), ElementsAre("@releaseDomain r"));
+    scan();
+    EXPECT_THAT(heard(*dom0), IsEmpty());
+    resume_in_xen();
+    scan();
+  }
+}
+
+TEST_F(Resumption, F13_IntroducingADomainThatIsStillShutDownAnnouncesNothing) {
+  EXPECT_EQ(shut_down(kCrash), 1U);
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_EQ(introduce(5), "OK");
+    EXPECT_TRUE(run->domains.find(5)->shutdown_seen);
+    scan();
+  }
+  EXPECT_THAT(heard(*dom0), IsEmpty());
+}
+
 TEST_F(Introduce, B16_TargetGivesTheStubDomainItsGuestsRights) {
   auto& stub = guest(7);
   (void)guest(5, 2);

@@ -29,6 +29,8 @@ class RecordSize : public LifeTest {
 
   daemon::Connection& live(DomId domid) {
     hypervisor.make(domid, 1, kLife + domid);
+    run->domains.apply(store::DomainKnown{
+        .domid = domid, .incarnation = kLife + domid, .handle = {1}, .unique_id = kLife + domid});
     EXPECT_EQ(introduce(domid), "OK");
     return *rings.rings.at(domid).connection;
   }

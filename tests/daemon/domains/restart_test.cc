@@ -155,13 +155,13 @@ TEST_F(Restart, F8_WhoDiedMeanwhileIsCleanedUpAndToldToThoseWhoAreLeft) {
   EXPECT_FALSE(replayed_.domains.contains(5));
 }
 
-TEST_F(Restart, F8_J7_AnotherHandleOrAPortThatCannotBeBoundIsAnotherLife) {
+TEST_F(Restart, F8_J7_AnotherHandleOrAReplacedRingIsANewDomain) {
   (void)guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(put("/five", {"n5"}), "OK");
   EXPECT_EQ(put("/six", {"n6"}), "OK");
   hypervisor.make(5, 9);
-  rings.broken.insert(6);
+  rings.replaced.insert(6);
   restart();
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(is_introduced(6), "F");
@@ -269,14 +269,14 @@ TEST_F(Waiting, F3_IsIntroducedAnew) {
   EXPECT_EQ(server().watches().size(), 0U);
 }
 
-TEST_F(Waiting, F8_DiesWhenItsPortCannotBeBoundOrXenSaysSo) {
+TEST_F(Waiting, F8_DiesWhenItsRingIsReplacedOrItIsDestroyed) {
   restart_short_of_memory();
   rings.short_of = {};
-  rings.broken.insert(5);
+  rings.replaced.insert(5);
   second();
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
-  rings.broken = {};
+  rings.replaced = {};
   restart_short_of_memory();
   kill(5);
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
@@ -290,6 +290,7 @@ TEST_F(Restart, F8_WhereLivesHaveNumbersAPortProvesNothing) {
   EXPECT_EQ(introduce(5), "OK");
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   rings.broken.insert(5);
+  rings.replaced.insert(5);
   restart();
   EXPECT_EQ(is_introduced(5), "T");
   EXPECT_EQ(read(*dom0, "/mine"), "v");
@@ -315,7 +316,7 @@ TEST_F(Restart, Bug_F8_ANumberThatOnlyOneSideHasIsNotCompared) {
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
 }
 
-TEST_F(Restart, F8_WhereXenTellsNoNumberAPortIsTheProofWhateverTheStateHas) {
+TEST_F(Restart, F8_TheRingDecidesIfXenReportsNoUniqueId) {
   hypervisor.make(5, 1, 77);
   hypervisor.make(6, 2, 78);
   for (const DomId domid : {DomId{5}, DomId{6}}) EXPECT_EQ(introduce(domid), "OK");
@@ -323,14 +324,14 @@ TEST_F(Restart, F8_WhereXenTellsNoNumberAPortIsTheProofWhateverTheStateHas) {
   EXPECT_EQ(put("/six", {"n6"}), "OK");
   hypervisor.make(5, 1);
   hypervisor.make(6, 2);
-  rings.broken.insert(5);
+  rings.replaced.insert(5);
   rings.short_of.insert(6);
   restart();
   EXPECT_EQ(is_introduced(5), "F");
   EXPECT_EQ(read(*dom0, "/five"), "ENOENT");
   EXPECT_EQ(is_introduced(6), "T");
   rings.short_of = {};
-  rings.broken.insert(6);
+  rings.replaced.insert(6);
   run->clock.now_us += 1'000'000;
   (void)server().tick();
   EXPECT_EQ(is_introduced(6), "F");

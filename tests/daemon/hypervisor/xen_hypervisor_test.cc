@@ -102,6 +102,35 @@ TEST_F(XenHypervisorTest, DomainsAreListedByEachReleaseOfXen) {
   machine().destroy(7);
 }
 
+TEST_F(XenHypervisorTest, F8_UniqueIdsAreReadFromXen421On) {
+  machine().create_domain(7);
+  ::setenv("FAKEXEN_SYSCTL", "0x15", 1);
+  open({});
+  EXPECT_EQ(xen->domain(7)->value().unique_id, 0U);
+  ::setenv("FAKEXEN_SYSCTL", "0x16", 1);
+  open({});
+  const std::uint64_t first = xen->domain(7)->value().unique_id;
+  EXPECT_NE(first, 0U);
+  machine().set_handle(7, {0xa1});
+  EXPECT_EQ(xen->domain(7)->value().unique_id, first);
+  machine().destroy(7);
+  machine().create_domain(7, {0xa1});
+  EXPECT_NE(xen->domain(7)->value().unique_id, first);
+  ::unsetenv("FAKEXEN_SYSCTL");
+  machine().destroy(7);
+}
+
+TEST_F(XenHypervisorTest, AnUnprivilegedStoreDomainGetsAHint) {
+  machine().create_domain(7);
+  ::setenv("FAKEXEN_DOMID", "7", 1);
+  const auto opened = XenHypervisor::open({});
+  ::unsetenv("FAKEXEN_DOMID");
+  machine().destroy(7);
+  ASSERT_FALSE(opened);
+  EXPECT_NE(opened.error().find("not permitted. hint: a store domain"), std::string::npos)
+      << opened.error();
+}
+
 TEST_F(XenHypervisorTest, DomainsAreListedThoughOneCallDoesNotHoldThemAll) {
   std::vector<std::uint32_t> domids;
   for (std::uint32_t domid = 1; domid <= 256; ++domid) domids.push_back(domid);

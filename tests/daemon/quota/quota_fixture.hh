@@ -16,7 +16,7 @@ class PausingRings final : public daemon::Rings {
     return tl::unexpected(daemon::AttachError{.code = EINVAL});
   }
   void serve(DomId, daemon::Connection&, Begin) override {}
-  bool reintroduce(DomId, daemon::Port) override { return true; }
+  void reintroduce(DomId, daemon::Port) override {}
   void detach(DomId) override {}
   void pause(DomId domid, bool rests) override { paused[domid] = rests; }
 };

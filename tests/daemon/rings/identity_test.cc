@@ -11,6 +11,9 @@ using testing::Contains;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
+constexpr std::uint8_t kCrash = 3;
+constexpr std::uint8_t kSoftReset = 5;
+
 class Identity : public KeptRingTest {
  protected:
   static constexpr std::uint8_t kNewHandle = 0x77;
@@ -209,6 +212,175 @@ TEST_F(Identity, F8_J7_AnUnhandledVirqLeavesADomainWithoutARingUnproven) {
   EXPECT_NE(lifecycle().life_of(3, Lifecycle::Check::kYes), before);
   pass();
   EXPECT_EQ(incarnation(2), 0U) << "the VIRQ that the check read is still handled";
+}
+
+// Domain 1 is in the middle of xenopsd's soft reset: it has no ports.
+class SoftReset : public Identity {
+ protected:
+  SoftReset() {
+    xen.shutdown(1, kSoftReset);
+    lifecycle().scan_now();
+    xen.soft_reset(1);
+  }
+  void finish() {
+    advance(2);
+    xen.at(1).channels[port_of(1)] = 0;
+    ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1)));
+    guest(1).forget();
+    expect_kept();
+  }
+};
+
+TEST_F(SoftReset, F3_TheDomainSurvivesCrashesOfTheDaemon) {
+  restart();
+  restart(false);
+  finish();
+}
+
+TEST_F(SoftReset, F3_TheDomainSurvivesAGracefulStop) {
+  stop();
+  start_anew();
+  finish();
+}
+
+TEST_F(SoftReset, F3_ClearedFeaturesAreNotEvidenceOfANewDomain) {
+  guest(1).page().set_features(0);
+  restart();
+  finish();
+}
+
+TEST_F(SoftReset, F3_LackOfMemoryIsNotEvidenceOfANewDomain) {
+  xen.map_errno = ENOMEM;
+  restart();
+  xen.map_errno = 0;
+  finish();
+}
+
+TEST_F(SoftReset, F8_J7_ASuccessorWithTheSameHandleInheritsNothing) {
+  restart();
+  reuse_domid(1);
+  advance(1);
+  expect_replaced("its ring page");
+}
+
+TEST_F(SoftReset, F8_J7_AZeroedPageWithoutAPortIsANewDomain) {
+  die(false);
+  reuse_domid(1);
+  xen.at(1).channels.clear();
+  start();
+  expect_replaced("its ring page");
+}
+
+TEST_F(SoftReset, AGuestThatClearsItsPageHarmsNoOtherDomain) {
+  const Incarnation other = incarnation(2);
+  ASSERT_EQ(write(2, "/other", "2"), "OK");
+  ASSERT_EQ(call(2, wire::kWatch, zstrings({"/other", "t"})), "OK");
+  die();
+  xen.at(1).page->bytes = {};
+  start();
+  expect_replaced("its ring page");
+  EXPECT_EQ(incarnation(2), other);
+  EXPECT_EQ(read(2, "/other"), "2");
+  EXPECT_EQ(call(2, wire::kWatch, zstrings({"/other", "t"})), "EEXIST");
+}
+
+TEST_F(Identity, AGuestThatClearsItsPageButKeepsItsChannelIsKept) {
+  die();
+  xen.at(1).page->bytes = {};
+  start();
+  EXPECT_NE(run->head.tree().find("/mine"), nullptr);
+}
+
+// Domain 1 has a watch and an open transaction.
+class CancelledSuspend : public Identity {
+ protected:
+  CancelledSuspend() {
+    EXPECT_EQ(watch(), "OK");
+    tx_ = static_cast<std::uint32_t>(std::stoul(call(1, wire::kTransactionStart, zstrings({""}))));
+  }
+  std::string watch() { return call(1, wire::kWatch, zstrings({"/w", "t"})); }
+  void shut_down(std::uint8_t reason = daemon::kShutdownSuspend) {
+    xen.shutdown(1, reason);
+    lifecycle().scan_now();
+  }
+  void introduce_again() { ASSERT_TRUE(lifecycle().introduce(1, 0, port_of(1))); }
+  void expect_session_kept() {
+    EXPECT_NE(word(guest(1), protocol::kRingReqCons), 0U);
+    EXPECT_EQ(watch(), "EEXIST");
+    EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), tx_), "OK");
+    EXPECT_FALSE(run->domains.find(1)->shutdown_seen);
+  }
+  void expect_reset() {
+    introduce_again();
+    EXPECT_EQ(word(guest(1), protocol::kRingReqCons), 0U);
+    guest(1).forget();
+    EXPECT_EQ(watch(), "OK");
+  }
+
+ private:
+  std::uint32_t tx_ = 0;
+};
+
+TEST_F(CancelledSuspend, F3_KeepsTheSessionOnce) {
+  shut_down();
+  xen.resume(1);
+  introduce_again();
+  expect_session_kept();
+  expect_reset();
+}
+
+TEST_F(CancelledSuspend, F3_KeepsTheSessionIfAScanComesFirst) {
+  shut_down();
+  xen.resume(1);
+  lifecycle().scan_now();
+  introduce_again();
+  expect_session_kept();
+}
+
+TEST_F(CancelledSuspend, F3_KeepsTheSessionAcrossARestart) {
+  shut_down();
+  die();
+  xen.resume(1);
+  start();
+  lifecycle().scan_now();
+  introduce_again();
+  expect_session_kept();
+}
+
+TEST_F(CancelledSuspend, F3_KeepsTheSessionOfAWaitingRing) {
+  shut_down();
+  hide_page();
+  restart();
+  xen.resume(1);
+  show_page();
+  introduce_again();
+  advance(1);
+  expect_session_kept();
+}
+
+TEST_F(CancelledSuspend, F3_OtherShutdownsResetTheRing) {
+  shut_down(kCrash);
+  xen.resume(1);
+  expect_reset();
+}
+
+TEST_F(CancelledSuspend, F3_ADomainThatIsStillSuspendedIsReset) {
+  shut_down();
+  expect_reset();
+}
+
+TEST_F(CancelledSuspend, F3_AClosedChannelResetsTheRing) {
+  shut_down();
+  xen.soft_reset(1);
+  xen.at(1).channels[port_of(1)] = 0;
+  expect_reset();
+}
+
+TEST_F(CancelledSuspend, A18_AFrozenRingIsRevived) {
+  run->server.freeze(*connection(1));
+  shut_down();
+  xen.resume(1);
+  expect_reset();
 }
 
 }  // namespace

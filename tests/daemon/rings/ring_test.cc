@@ -56,16 +56,12 @@ TEST_F(RingTest, A22_ADomainWithoutAGrantIsRefusedAndNothingIsKept) {
   xen.map_errno = EINVAL;
   const auto unmapped = rings.attach(1, 11, true);
   EXPECT_EQ(unmapped.error().code, EINVAL);
-  EXPECT_FALSE(unmapped.error().no_such_port);
   EXPECT_EQ(rings.ring_count(), 0U);
   xen.map_errno = 0;
-  const std::map<int, bool> said{{EINVAL, true},  {ESRCH, true},   {ENOENT, true},
-                                 {ENOMEM, false}, {ENOSPC, false}, {EMFILE, false}};
-  for (const auto& [code, says_no] : said) {
+  for (const int code : {EINVAL, ESRCH, ENOENT, ENOMEM, ENOSPC, EMFILE}) {
     xen.bind_errno = code;
     const auto unbound = rings.attach(1, 11, true);
     EXPECT_EQ(unbound.error().code, code);
-    EXPECT_EQ(unbound.error().no_such_port, says_no) << code;
   }
   EXPECT_EQ(rings.ring_count(), 0U);
   EXPECT_EQ(xen.mapped, 0);
@@ -182,7 +178,7 @@ TEST_F(RingTest, F3_ReintroductionBeginsTheStreamAnewOnTheNewPort) {
 TEST_F(RingTest, F3_AFailureToBindIsToleratedAndTheSlowScanServesTheRing) {
   Guest& guest = introduce(1);
   server.reset_ring(*guest.connection);
-  EXPECT_FALSE(rings.reintroduce(1, 4711));
+  rings.reintroduce(1, 4711);
   EXPECT_EQ(observer.warnings.size(), 1U);
   passes();
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
