@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "tests/support/fake_machine.hh"
 #include "tests/support/wire_client.hh"
 
 namespace vxs::differential {
@@ -135,7 +134,8 @@ void Discipline::look(const World& world) {
   world_ = world;
   for (unsigned client = 0; client < kClients; ++client) {
     if (!world_.reachable[client]) close_all(client);
-    if (!world_.reachable[client]) suspended_[client] = false;
+    suspended_[client] =
+        world_.reachable[client] && (suspended_[client] || world_.suspended[client]);
     if (!world_.exists[client]) targets_[client].clear();
   }
 }
@@ -151,9 +151,6 @@ void Discipline::ran(const Step& step, bool succeeded) {
     case Kind::kReconnect:
       close_all(step.client);
       return;
-    case Kind::kShutdown:
-      if (step.type == support::kSuspend) suspended_[guest_of(domids_in(step).front())] = true;
-      return;
     case Kind::kBurst:
     case Kind::kRequest:
       break;
@@ -164,6 +161,9 @@ void Discipline::ran(const Step& step, bool succeeded) {
     for (const uint32_t domid : domids_in(step)) close_all(guest_of(domid));
   }
   if (step.slot == kBogusTransaction) return;
+  if (step.type == support::kResume && succeeded && !domids_in(step).empty()) {
+    suspended_[guest_of(domids_in(step).front())] = false;
+  }
   if (step.type == support::kRelease && succeeded) {
     for (const uint32_t domid : domids_in(step)) targets_[guest_of(domid)].clear();
   }

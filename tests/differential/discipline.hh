@@ -32,6 +32,7 @@ std::optional<std::string_view> region_of(std::string_view absolute_path);
 struct World {
   std::array<bool, kClients> reachable{};  // sockets always; a guest while its port is connected
   std::array<bool, kClients> exists{};     // guests' domains
+  std::array<bool, kClients> suspended{};  // shut down with the reason "suspend"
 };
 
 class Discipline {

@@ -265,7 +265,12 @@ bool shutdown_and_death(const Difference& d) {
 // 4.17 ignores further shutdowns until RESUME, and announces one at the next VIRQ after it.
 bool shutdown_after_resumption(const Difference& d) {
   if (!d.subject.resumed_silently || !replies_agree(d.step, d.reference, d.subject)) return false;
-  if (is(d, support::kResume)) return same_events(d);
+  if (is(d, support::kResume)) {
+    // 4.17 fires one bare event for this shutdown and for others that the same VIRQ reveals.
+    return std::equal(d.reference.events.begin(), d.reference.events.end(),
+                      d.subject.events.begin(),
+                      [](const auto& x, const auto& y) { return merged(x) == merged(y); });
+  }
   const auto only_releases = [](const auto& events) {
     return std::all_of(events.begin(), events.end(),
                        [](const auto& event) { return event.path.starts_with("@releaseDomain"); });

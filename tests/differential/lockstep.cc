@@ -80,6 +80,7 @@ World Side::world() {
       auto& machine = server_->machine()->machine();
       const auto domain = machine.domain(domid_of(client));
       world.exists[client] = domain.has_value();
+      world.suspended[client] = domain && domain->shutdown && domain->reason == support::kSuspend;
       const auto port = domain && clients_[client] != nullptr
                             ? machine.port_status(domain->domid, domain->store_port)
                             : tl::unexpected(ESRCH);
