@@ -118,7 +118,7 @@ bool Lifecycle::build_index() {
 
 Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
   if (dead_.contains(domid)) return Reattached::kDomainGone;
-  // Check immediately before attaching: from then on the mapping counts as proof of identity.
+  const bool had_channel = rings_.is_connected(domid);
   const auto info = hypervisor_->domain(domid);
   if (!info) return Reattached::kNotYet;
   if (!*info || (*info)->dying || !confirm_identity(**info)) return Reattached::kDomainGone;
@@ -132,6 +132,16 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
   }
   // A missing port does not show that the domain is gone: a soft reset closes all ports.
   if (!bound) return Reattached::kNotYet;
+  // From now on the mapping counts as proof of identity, but the domid may have been reused between
+  // the check above and the mapping.
+  if (!had_channel || !rings_.is_connected(domid)) {
+    const auto mapped = hypervisor_->domain(domid);
+    if (mapped && *mapped &&
+        ((*mapped)->handle != (*info)->handle || (*mapped)->unique_id != (*info)->unique_id)) {
+      rings_.detach(domid);
+      return Reattached::kDomainGone;
+    }
+  }
   connect(domid, Rings::Begin::kResumed);
   return Reattached::kYes;
 }

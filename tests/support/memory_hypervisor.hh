@@ -118,6 +118,8 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
   // Called first by bind, unbind, notify and unmask; what it throws ends the daemon.
   std::function<void()> at_each_call;
+  // Called once, at the start of the next map_ring() of a guest.
+  std::function<void()> before_map;
 
   int map_errno = 0;
   int bind_errno = 0;
@@ -220,6 +222,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     ports_.erase(found);
   }
   daemon::HypervisorResult<std::unique_ptr<daemon::RingPage>> map_ring(DomId domid) override {
+    if (before_map && domid != 0) std::exchange(before_map, nullptr)();
     if (map_errno != 0) return tl::unexpected(map_errno);
     const auto domain = domains_.find(domid);
     if (domain == domains_.end() || !domain->second.page || domain->second.info.dying) {

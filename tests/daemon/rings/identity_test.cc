@@ -129,6 +129,23 @@ TEST_F(Identity, F8_J7_APortThatCanBeBoundAgainProvesNothing) {
   expect_replaced("its handle changed from 01000000-0000-0000-0000-000000000000 to 77000000-");
 }
 
+TEST_F(Identity, F8_J7_ReuseBetweenTheCheckAndTheMappingIsDetected) {
+  die();
+  xen.before_map = [this] {
+    reuse_domid(1);
+    xen.set_handle(1, kNewHandle);
+  };
+  start();
+  EXPECT_FALSE(run->domains.introduced(1));
+}
+
+TEST_F(Identity, AHandleChangeBetweenTheCheckAndTheMappingKeepsTheDomain) {
+  die();
+  xen.before_map = [this] { xen.set_handle(1, kNewHandle); };
+  start();
+  expect_kept();
+}
+
 TEST_F(Identity, F8_J7_ReuseWithTheSameHandleIsDetectedAfterACrash) {
   die();
   reuse_domid(1);
