@@ -14,7 +14,7 @@ namespace {
 using config::Quota;
 
 /// A guest with more unread events than this at one watcher is flooding it. That is about a
-/// thousand typical events, and the most that the watcher's replies have to queue behind.
+/// thousand typical events. The watcher's replies have to queue behind them.
 constexpr std::size_t kFloodBytes = 64 * 1024;
 /// A guest whose large transactions change more paths than this in about a second is flooding all
 /// its watchers. Their queues here may stay short, but Linux and xenopsd queue events internally.
@@ -192,8 +192,10 @@ void Backpressure::dropped(Connection& watcher, EventSource source) {
     return record_missed(watcher, 1);
   }
   Backlog& backlog = backlog_of(watcher);
-  if (source != watcher.id() && backlog.dropped++ == 0)
-    backlog.dropped_at = watcher.outbox.position();
+  if (source != watcher.id()) {
+    if (backlog.dropped == 0) backlog.dropped_at = watcher.outbox.position();
+    ++backlog.dropped;
+  }
   warn(Warning::kQuota,
        fmt::format("dropping watch events for domain {0}: memory quota exceeded; see "
                    "`vxs quota {0}`",
@@ -230,8 +232,8 @@ void Backpressure::queued(Connection& watcher, Connection* writer, const Cause& 
   if (watcher.outbox.unsent_events() == 1) backlog.stalled = false;  // it had read all others
   if (writer == &watcher) return;
   if (request) {
-    if (!backlog.stalled && backlog.strikes < kStrikes)
-      watcher.outbox.hold(request, clock_.monotonic_us());  // G5
+    const bool throttles = !backlog.stalled && backlog.strikes < kStrikes;
+    if (throttles) watcher.outbox.hold(request, clock_.monotonic_us());  // G5
   } else if (writer != nullptr) {
     throttle(backlog, *writer);
   }
@@ -239,8 +241,8 @@ void Backpressure::queued(Connection& watcher, Connection* writer, const Cause& 
 
 void Backpressure::throttle(const Backlog& backlog, Connection& writer) {
   const Connection& watcher = *backlog.watcher;
-  if (watcher.account || backlog.idle || !is_congested(watcher))
-    return;  // dom0 never waits for a guest
+  if (watcher.account) return;  // dom0 never waits for a guest
+  if (backlog.idle || !is_congested(watcher)) return;
   if (throttled_.try_emplace({watcher.id(), writer.id()}, clock_.monotonic_us()).second) {
     ++writer.throttled_by;
   }
@@ -316,8 +318,8 @@ void Backpressure::release_stalled(Backlog& backlog, std::int64_t now_us) {
 void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
   Connection& watcher = *backlog.watcher;
   const std::int64_t until_us = now_us - watch_event_us_;
-  if (watch_event_us_ == 0 || std::max(backlog.progress_us, backlog.unattached_us) > until_us)
-    return;
+  const std::int64_t active_us = std::max(backlog.progress_us, backlog.unattached_us);
+  if (watch_event_us_ == 0 || active_us > until_us) return;
   const auto oldest = watcher.outbox.oldest_event_us();
   const std::size_t count = oldest && *oldest <= until_us ? watcher.outbox.expire(until_us) : 0;
   if (count == 0) return;

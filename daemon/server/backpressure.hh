@@ -92,7 +92,7 @@ class Backpressure {
   [[nodiscard]] const EventLosses& losses() const noexcept { return losses_; }
 
  private:
-  /// The state of a watcher that has had events since the last tick().
+  /// The state of a watcher with recent events. tick() removes it when it is no longer needed.
   struct Backlog {
     Connection* watcher = nullptr;
     std::uint64_t position = 0;      ///< of its outbox at `progress_us`

@@ -132,7 +132,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     verify();
   }
 
-  // What the rounds exercised.
+  // Totals over all rounds.
   int exact_ = 0;
   int coalesced_ = 0;
   int expired_ = 0;
