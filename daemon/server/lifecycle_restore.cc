@@ -134,7 +134,10 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
   if (!bound) return Reattached::kNotYet;
   // From now on the mapping counts as proof of identity, but the domid may have been reused between
   // the check above and the mapping.
-  if (!had_channel || !rings_.is_connected(domid)) {
+  const bool same_channel =
+      had_channel && rings_.is_connected(domid) &&
+      hypervisor_->inherited_channel(domid).state != InheritedChannel::State::kClosed;
+  if (!same_channel) {
     const auto mapped = hypervisor_->domain(domid);
     if (mapped && *mapped &&
         ((*mapped)->handle != (*info)->handle || (*mapped)->unique_id != (*info)->unique_id)) {

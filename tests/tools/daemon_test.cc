@@ -185,7 +185,7 @@ TEST_F(DaemonTest, RemovesValuesFromTheWholeHistory) {
   EXPECT_EQ(vxs({"redact", "/tool/pw"}).exit_code, 2) << "it has to say --history";
   const Outcome redacted = vxs({"redact", "--history", "/tool/pw"});
   EXPECT_EQ(redacted.exit_code, 0) << redacted.err;
-  EXPECT_THAT(redacted.out, HasSubstr("delete all others"));
+  EXPECT_THAT(redacted.out, HasSubstr("delete the other branches"));
   EXPECT_FALSE(objects_with_it());
   write("/tool/pw", "hunter2-again");
   write("/tool/other", "last");

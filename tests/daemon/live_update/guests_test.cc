@@ -199,7 +199,8 @@ TEST_F(LiveUpdateGuests, H12_ARingThatCannotBeMappedWaitsAndItsDomainStays) {
   EXPECT_EQ(is_introduced("1"), zstrings({"T"}));
   EXPECT_EQ(read(dom0_, "/local/domain/1/watched"), "before");
   EXPECT_EQ(write(*guests_.at(2), "a", "b"), "") << "nobody else is concerned";
-  // So do deaths of the daemon find it.
+  // The event is queued while the ring waits, and survives a crash.
+  ASSERT_EQ(write(dom0_, "/local/domain/1/watched", "meanwhile"), "");
   kill_daemon();
   EXPECT_EQ(is_introduced("1"), zstrings({"T"}));
   guests_.at(1)->send(
@@ -212,10 +213,10 @@ TEST_F(LiveUpdateGuests, H12_ARingThatCannotBeMappedWaitsAndItsDomainStays) {
     const auto frame = guests_.at(1)->receive(100ms);
     if (frame && frame->type == support::kWatchEvent) ++events;
     if (frame && frame->type != support::kWatchEvent) reply = frame;
-    return events == 1 && reply.has_value();
+    return events >= 1 && reply.has_value();  // a crash may repeat the event
   }));
   EXPECT_EQ(reply->req_id, 7U);
-  EXPECT_EQ(reply->payload, "before");
+  EXPECT_EQ(reply->payload, "meanwhile");
   EXPECT_EQ(write(*guests_.at(1), "after", "1"), "");
   EXPECT_EQ(guests_.at(1)->page().get(GuestPage::kError), 0U);
 }

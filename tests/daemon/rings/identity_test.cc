@@ -143,6 +143,7 @@ TEST_F(Identity, AHandleChangeBetweenTheCheckAndTheMappingKeepsTheDomain) {
   die();
   xen.before_map = [this] { xen.set_handle(1, kNewHandle); };
   start();
+  lifecycle().scan_now();
   expect_kept();
 }
 
