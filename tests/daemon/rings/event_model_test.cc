@@ -80,6 +80,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     random_.seed(GetParam() + (seed == nullptr ? 0 : 1000 * std::stoul(seed)));
     toolstack_.socket = connect_socket();
     socket_.socket = connect_socket();
+    restart();  // without a supervisor, only resumed sockets log their open transactions
     kernel_.ring = &kernel_ring_;
     for (Client* client : clients_) {
       if (client->domid != 0) client->ring = &introduce(client->domid);
@@ -107,11 +108,13 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     const bool small_quota = round % 6 == 4;
     // Events that survive a restart are not coalesced, so at the queue limit they displace others.
     const bool kills = !bulk && chance(70);
-    const bool time_jumps = !bulk && chance(50);
+    const bool expiry = round % 6 == 0;
+    const bool time_jumps = expiry || (!bulk && chance(50));
     bulk_ = bulk;
     ASSERT_TRUE(run->server.lifecycle().set_quota(kDriver, config::Quota::kMemory,
                                                   small_quota ? 60'000 : 2'621'440));
     for (Client* watcher : watchers_) watcher->speed = static_cast<Client::Speed>(below(3));
+    if (expiry) guest_.speed = Client::Speed::kStalled;
     for (Client* writer : {&flooder_, &other_flooder_}) writer->floods = !bulk && chance(75);
     for (int i = 0; i < (bulk ? 20 : 3); ++i) {
       for (Client* writer : clients_) plan(*writer);
