@@ -145,6 +145,7 @@ std::size_t Outbox::coalescible_bytes(EventSource source) const noexcept {
 
 std::vector<EventSource> Outbox::guest_sources() const {
   std::vector<EventSource> sources;
+  sources.reserve(bytes_by_guest_.size());
   for (const auto& [source, bytes] : bytes_by_guest_) sources.push_back(source);
   std::ranges::stable_sort(sources, std::greater<>(),
                            [this](EventSource source) { return coalescible_bytes(source); });

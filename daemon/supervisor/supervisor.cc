@@ -61,7 +61,7 @@ std::string crash_cause(std::optional<int> wait_status) {
       {SIGSEGV, "SIGSEGV"}, {SIGABRT, "SIGABRT"}, {SIGKILL, "SIGKILL"}, {SIGBUS, "SIGBUS"},
       {SIGILL, "SIGILL"},   {SIGFPE, "SIGFPE"},   {SIGSYS, "SIGSYS"},   {SIGTERM, "SIGTERM"}};
   if (!wait_status) return "cause unknown";
-  const std::string text = describe_status(*wait_status);
+  std::string text = describe_status(*wait_status);
   if (is_journal_failure(*wait_status)) return text + ", journal I/O error";
   for (const auto& [number, name] : kNames) {
     if (WIFSIGNALED(*wait_status) && WTERMSIG(*wait_status) == number) return text + ", " + name;
