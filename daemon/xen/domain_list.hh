@@ -35,8 +35,8 @@ class DomainList {
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> one(DomId domid) const;
   /// All, by ascending domid, without unique ids. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> all() const;
-  /// Nothing if the port is closed or of a kind that EventChannel does not describe. Errors: an
-  /// errno; EINVAL if the port is out of range.
+  /// Returns nullopt if the port is closed or of a kind that EventChannel does not describe.
+  /// Errors: an errno; EINVAL if the port is out of range.
   [[nodiscard]] HypervisorResult<std::optional<EventChannel>> event_channel(Port local) const;
   /// By ascending local port; a hypercall for each port there ever was. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::vector<EventChannel>> event_channels() const;

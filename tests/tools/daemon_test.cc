@@ -136,7 +136,7 @@ TEST_F(DaemonTest, StatusAsksTheDaemon) {
        {"journal:", "seq:", "safe-seq:", "connections:", "nodes:", "history-seq:"}) {
     EXPECT_THAT(status.out, HasSubstr(key));
   }
-  EXPECT_THAT(status.out, HasSubstr("! No supervisor runs")) << "none does";
+  EXPECT_THAT(status.out, HasSubstr("! No supervisor is running")) << "none does";
   EXPECT_THAT(vxs({"status"}).out,
               HasSubstr(fmt::format("pid {}, supervisor none", daemon_->pid())));
   (void)eventually({"log"});

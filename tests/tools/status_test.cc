@@ -89,7 +89,7 @@ TEST_F(StatusTest, WithoutADaemonSaysSoAndShowsTheRest) {
   const Outcome run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1) << run.err;
   EXPECT_THAT(unwrapped(run.out), HasSubstr("! no daemon answers at " + socket_path()));
-  EXPECT_THAT(unwrapped(run.out), HasSubstr("If none runs: systemctl start xenstored;"));
+  EXPECT_THAT(unwrapped(run.out), HasSubstr("If no daemon is running: systemctl start xenstored;"));
   EXPECT_THAT(run.out, HasSubstr("ends with Seq 11, of "));
   const Outcome all = vxs({"status", "--all"});
   EXPECT_THAT(all.out, HasSubstr("  seq:                  11\n"));
@@ -173,7 +173,7 @@ TEST_F(StatusTest, FitsAScreenAndBeginsWithWhatIsUrgent) {
   const Outcome all = vxs({"status", "--all"});
   EXPECT_THAT(unwrapped(all.out),
               HasSubstr("! domain 14 was stopped by its limit of nodes (1000)"));
-  EXPECT_THAT(unwrapped(all.out), HasSubstr("! No supervisor runs"));
+  EXPECT_THAT(unwrapped(all.out), HasSubstr("! No supervisor is running"));
 }
 
 }  // namespace

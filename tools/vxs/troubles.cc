@@ -81,9 +81,9 @@ class TroubleFinder {
           "(`ss -xp` lists them) or shut down a domain.");
     } else {
       add("daemon-down", error + ".",
-          "Whatever asks Xenstore waits or fails until one does; guests go on running. Its log "
-          "says more: journalctl -t xenstored. If none runs: systemctl start xenstored; on Debian: "
-          "systemctl restart xen.");
+          "Xenstore requests block or fail until the daemon is back; guests keep running. See "
+          "`journalctl -t xenstored`. If no daemon is running: systemctl start xenstored; on "
+          "Debian: systemctl restart xen.");
     }
   }
 
@@ -228,16 +228,17 @@ class TroubleFinder {
     if (state == "resting") {
       add("history-not-written",
           fmt::format("History is not written: the file system of {} is nearly full.", directory),
-          fmt::format("The store goes on. Make room there: {} MiB are free, and history "
-                      "leaves {} MiB to others (keep-free). Then it goes on by itself.",
-                      space.free / kMib, kept / kMib));
+          fmt::format(
+              "Xenstore is unaffected. Only {} MiB are free, and keep-free reserves {} MiB. "
+              "Free some disk space; the history then resumes automatically.",
+              space.free / kMib, kept / kMib));
     } else if (state == "failing" || state == "cannot be written") {
       add("history-not-written", fmt::format("History is not written: {} has an error.", directory),
-          "The store goes on. The daemon's log names the error: journalctl -t xenstored.");
+          "Xenstore is unaffected. See `journalctl -t xenstored` for the error.");
     } else if (state.starts_with("ended the daemon")) {
-      add("history-not-written", "History is not written: the daemon died of it several times.",
-          fmt::format("The store goes on. Please report it, with the daemon's log and {}. It "
-                      "is tried again after an orderly stop, or by another version.",
+      add("history-not-written", "History is not written: it crashed the daemon several times.",
+          fmt::format("Xenstore is unaffected. Please report this with the daemon's log and {}. "
+                      "The history is enabled again after a graceful restart or an upgrade.",
                       directory));
     } else if (state == "ok" && space.total != 0 && space.free < 2 * kept) {
       add("history-disk-low",
@@ -256,8 +257,10 @@ class TroubleFinder {
 
   void look_at_process(const DaemonStatus& daemon) {
     if (told(daemon, "supervisor") == "none") {
-      add("unsupervised", "No supervisor runs: when this daemon ends, everybody is disconnected.",
-          "Start it by vxenstored.service, or as `vxenstored-supervise -- vxenstored -N …`.");
+      add("unsupervised",
+          "No supervisor is running: all clients will be disconnected if the daemon exits.",
+          "Start the daemon with vxenstored.service, or as `vxenstored-supervise -- vxenstored -N "
+          "…`.");
     }
     if (const auto kept = told_number(daemon, "poison-bundles"); kept != 0) {
       add("poison-requests",
@@ -280,7 +283,7 @@ class TroubleFinder {
           "Clients of a shared store wait until etcd answers again.");
     } else if (!etcd.empty() && etcd != "ok") {
       add("replication-behind", fmt::format("Nothing is copied to etcd: {}.", etcd),
-          "It goes on when that is mended.");
+          "Replication resumes automatically once that error is resolved.");
     } else if (const std::string lag(told(*survey_.replicator, "behind"));
                std::strtod(lag.c_str(), nullptr) > kMaxReplicationLagSeconds) {
       add("replication-behind", fmt::format("The copy in etcd is {} behind.", lag),
