@@ -424,7 +424,7 @@ void Daemon::add_control_commands() {
       text += ring_status(*rings_, server_->lifecycle(), domains_);
       text += ring_slot_status(sessions_->area());
     }
-    if (grant_) text += fmt::format("grant-left-ms: {}\n", grant_->left_us() / 1000);
+    if (grant_) text += fmt::format("lease-remaining-ms: {}\n", grant_->left_us() / 1000);
     text += fmt::format("trace: {}\ntrace-lines-lost: {}\n",
                         trace_.is_open() ? trace_.file() : "off", trace_.lost_lines());
     const auto poison = poison_.kept();

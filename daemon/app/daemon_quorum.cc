@@ -26,7 +26,10 @@ process::StartResult<void> Daemon::await_quorum() {
     pollfd watched{grant_->fd(), POLLIN, 0};
     (void)::poll(&watched, 1, kLookMs);
     if (clock_.monotonic_us() >= says_at && !std::exchange(said, true)) {
-      spdlog::warn("waiting until a quorum has the state at Seq {}; clients wait, too", last);
+      spdlog::warn(
+          "waiting for an etcd quorum to store the journal up to #{}; clients are blocked until "
+          "then",
+          last);
     }
     say_alive();
   }
@@ -37,8 +40,8 @@ tl::expected<void, std::string> Daemon::hear_replicator() {
   const Seq granted = grant_->seq().value_or(0);
   if (granted > journal().last_seq()) {
     return tl::unexpected(
-        fmt::format("the replicator has records up to Seq {}, and this journal ends at {}: they "
-                    "are of different stores",
+        fmt::format("vxenstored-replicate reports records up to #{}, but the local journal ends at "
+                    "#{}, so they belong to different stores",
                     granted, journal().last_seq()));
   }
   journal().quorum_has(granted);
@@ -51,7 +54,8 @@ tl::expected<void, std::string> Daemon::hear_replicator() {
 void Daemon::take_grant() {
   const auto heard = hear_replicator();
   if (heard) return;
-  spdlog::critical("{}: ending at once, for this daemon may not serve without it", heard.error());
+  spdlog::critical("{}; exiting immediately because the store cannot be served without a lease",
+                   heard.error());
   if (supervisor_ != nullptr) supervisor_->stopping();
   logging::stop();
   ::_exit(EXIT_FAILURE);

@@ -14,15 +14,15 @@ process::StartResult<std::unique_ptr<Grant>> Grant::connect(const std::string& r
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) {
-    return process::start_error("the name of the replicator's socket is too long: " + path);
+    return process::start_error("cannot connect to " + path + ": socket path is too long");
   }
   std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
   process::Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (!socket ||
       ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
     return process::start_error(
-        "--durability quorum needs vxenstored-replicate, which starts the daemon itself; no "
-        "replicator listens at " +
+        "--durability quorum requires the daemon to be started by `vxenstored-replicate serve`: "
+        "cannot connect to " +
             path,
         errno);
   }
@@ -35,9 +35,11 @@ tl::expected<void, std::string> Grant::receive() {
     const ssize_t size = ::recv(socket_.get(), &message, sizeof message, MSG_TRUNC);
     if (size < 0 && errno == EINTR) continue;
     if (size < 0 && errno == EAGAIN) return {};
-    if (size <= 0) return tl::unexpected(std::string("the replicator is gone"));
+    if (size <= 0)
+      return tl::unexpected(std::string("lost the connection to vxenstored-replicate"));
     if (size != sizeof message) {
-      return tl::unexpected(std::string("the replicator sent what is no grant"));
+      return tl::unexpected(
+          std::string("received an invalid lease message from vxenstored-replicate"));
     }
     seq_ = message.seq;
     until_us_ = message.until_us;

@@ -20,7 +20,7 @@
 namespace vxs::daemon {
 
 /// Its name in the run directory.
-inline constexpr const char* kGrantName = "grant";
+inline constexpr const char* kGrantName = "lease";
 
 struct GrantMessage {
   Seq seq = 0;                ///< a majority of other machines has all records up to this one

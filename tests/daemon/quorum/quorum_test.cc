@@ -97,9 +97,8 @@ TEST_F(Quorum, AfterAKillNobodyIsAnsweredFromWhatOthersMayNotHave) {
   write_without_answer(writer, "/a", "new");
   host_.kill_daemon();
   ask_read(reader, "/a");
-  ASSERT_TRUE(eventually([&] {
-    return host_.output().find("waiting until a quorum has the state") != std::string::npos;
-  }));
+  ASSERT_TRUE(eventually(
+      [&] { return host_.output().find("waiting for an etcd quorum") != std::string::npos; }));
   EXPECT_FALSE(reader.receive(kStartLimit).has_value());
   EXPECT_FALSE(writer.receive(0ms).has_value());
   EXPECT_THAT(host_.output(), testing::Not(HasSubstr("the daemon hangs")));
@@ -148,7 +147,8 @@ TEST_F(Quorum, WithoutItsReplicatorTheDaemonEndsAndSoDoesTheSupervisor) {
   host_.end_replicator();
   expect_end(1);
   EXPECT_TRUE(client.closed_by_peer(support::kPatience));
-  EXPECT_THAT(host_.output(), HasSubstr("the replicator is gone: ending at once"));
+  EXPECT_THAT(host_.output(),
+              HasSubstr("lost the connection to vxenstored-replicate; exiting immediately"));
   host_.start();
   host_.wait_until_answering();
   WireClient next = host_.client();
@@ -174,14 +174,14 @@ TEST_F(Quorum, NoDaemonStartsWithoutAReplicator) {
   host_.end_replicator();
   host_.supervisor().signal(SIGCONT);
   expect_end(1);
-  EXPECT_THAT(host_.output(), HasSubstr("no replicator listens at " + host_.dir() + "/grant"));
+  EXPECT_THAT(host_.output(), HasSubstr("cannot connect to " + host_.dir() + "/lease"));
 }
 
 TEST_F(Quorum, AReplicatorOfAnotherStoreEndsTheDaemon) {
   host_.take_over();
   host_.replicator().lie();
   expect_end(1);
-  EXPECT_THAT(host_.output(), HasSubstr("they are of different stores"));
+  EXPECT_THAT(host_.output(), HasSubstr("they belong to different stores"));
 }
 
 TEST_F(Quorum, ADamagedJournalIsNotServed) {
@@ -242,7 +242,7 @@ TEST_F(Quorum, StatusSaysHowLongTheGrantHolds) {
   // On a busy machine a grant may be over before the next one comes.
   EXPECT_TRUE(eventually([&] {
     status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
-    return testing::Matches(testing::ContainsRegex("grant-left-ms: [1-9][0-9]*\n"))(status);
+    return testing::Matches(testing::ContainsRegex("lease-remaining-ms: [1-9][0-9]*\n"))(status);
   })) << status;
   EXPECT_THAT(status, HasSubstr("durability: quorum\n"));
 }

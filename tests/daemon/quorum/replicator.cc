@@ -96,7 +96,7 @@ void Kept::restore(const std::string& directory) {
 }
 
 Replicator::Replicator(Kept& kept, const std::string& run_dir)
-    : kept_(kept), journal_(run_dir + "/journal"), listener_(listen_at(run_dir + "/grant")) {
+    : kept_(kept), journal_(run_dir + "/journal"), listener_(listen_at(run_dir + "/lease")) {
   {
     const std::scoped_lock lock(kept_.mutex);
     kept_.writer = this;
