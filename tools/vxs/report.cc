@@ -34,7 +34,7 @@ constexpr std::uint64_t kCommits = 500;
 constexpr const char* kDaemonsLog =
     "journalctl --no-pager --output=short-iso --lines=300 SYSLOG_IDENTIFIER=xenstored + "
     "_SYSTEMD_UNIT=vxenstored.service _SYSTEMD_UNIT=vxenstored-replicate.service "
-    "_SYSTEMD_UNIT=vxenstored-shared.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
+    "_SYSTEMD_UNIT=vxenstored-ha.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
 
 std::string first_line(const std::string& file) {
   std::ifstream stream(file);
