@@ -38,8 +38,9 @@ tl::expected<void, std::string> take(const toml::table& table, const std::string
   for (const auto& [key, node] : table) {
     auto values = values_of(node);
     if (!values) {
-      return tl::unexpected(fmt::format("{}: {} is no text, number, flag or list of these",
-                                        node.source().begin.line, key.str()));
+      return tl::unexpected(fmt::format(
+          "{}: invalid value for {}: expected a string, integer, boolean or an array of these",
+          node.source().begin.line, key.str()));
     }
     result.push_back({section, std::string(key.str()), *std::move(values)});
   }
@@ -55,7 +56,7 @@ tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::strin
     return tl::unexpected(fmt::format("{}: {}", error.source().begin.line, error.description()));
   }
   std::vector<ConfigValue> result;
-  for (const char* section : {"replication", "shared-store"}) {
+  for (const char* section : {"replication", "ha-store"}) {
     const toml::table* table = document.table()[section].as_table();
     if (table == nullptr) continue;
     if (const auto taken = take(*table, section, result); !taken)
@@ -65,9 +66,9 @@ tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(std::strin
   if (fleet == nullptr) return result;
   for (const auto& [name, node] : *fleet) {
     if (node.as_table() == nullptr) {
-      return tl::unexpected(
-          fmt::format("{}: [fleet] has a section for each pool, such as [fleet.paris]",
-                      node.source().begin.line));
+      return tl::unexpected(fmt::format(
+          "{}: invalid entry in [fleet]: expected one section per pool, such as [fleet.paris]",
+          node.source().begin.line));
     }
     const auto taken = take(*node.as_table(), fmt::format("fleet.{}", name.str()), result);
     if (!taken) return tl::unexpected(taken.error());

@@ -27,7 +27,7 @@ class CopyingHost final : public Host {
 
   void attend(Writer& writer, Time until) override {
     if (writer.is_serving()) {
-      if (!is_copying_) spdlog::info("copying to etcd, as epoch {}", writer.key().epoch);
+      if (!is_copying_) spdlog::info("mirroring to etcd (term {})", writer.key().epoch);
       is_copying_ = true;
       if (note_) note_->keep(writer.key());
     }
@@ -35,7 +35,7 @@ class CopyingHost final : public Host {
     wait_for({signals_.fd(), vms_ == nullptr ? -1 : vms_->fd()}, until);
     if (vms_ != nullptr) vms_->step(writer);
     if (signals_.take()) {
-      spdlog::info("stopping");
+      spdlog::info("shutting down");
       writer.resign();
       give_up_at_ = std::min(give_up_at_, now() + kLastPatience);
     }
@@ -59,8 +59,8 @@ class CopyingHost final : public Host {
 int run(Context& context, const CopyOptions& options) {
   if (!options.journal && !options.vms) {
     return report(2,
-                  "nothing is to be copied: vms = false and journal = false in the section "
-                  "[replication]");
+                  "nothing to mirror: set vms = true or journal = true in [replication], or pass "
+                  "--vms or --journal");
   }
   std::string directory;
   std::optional<WriterNote> note;

@@ -9,6 +9,7 @@
 
 #include "replication/app/program.hh"
 #include "replication/app/status_file.hh"
+#include "store/byte_size.hh"
 
 namespace vxs::replication {
 namespace {
@@ -19,13 +20,13 @@ class Trouble {
   /// `since`: when it began, if `what` says that there is one.
   void say(const std::string& what, Time since) {
     if (what.empty() && !said_.empty()) {
-      spdlog::info("copying goes on, after {} s", (now() - since_) / std::chrono::seconds(1));
+      spdlog::info("replication resumed after {} s", (now() - since_) / std::chrono::seconds(1));
     }
     if (what.empty()) return said_.clear();
     if (said_.empty()) since_ = since;
     const std::string cause = what.substr(what.find(": ") + 1);  // without the member's address
     if (said_.size() < kMostCauses && said_.insert(cause).second) {
-      spdlog::warn("nothing is copied: {}", what);
+      spdlog::warn("replication stalled: {}", what);
     }
   }
 
@@ -53,7 +54,7 @@ class Compactor {
     if (done || has_said_ || done.error().find("compacted") != std::string::npos) return;
     has_said_ = true;
     spdlog::warn(
-        "etcd grows, because it may not be compacted from here ({}): start its members with "
+        "cannot compact etcd: {}. Its database will keep growing unless its members run with "
         "--auto-compaction-retention=5m",
         done.error());
   }
@@ -107,8 +108,9 @@ class Loop {
   }
   void carry_out(const Fence& fence) { writer_.fenced(now(), host_.fence(fence.silent)); }
   void carry_out(const Install& install) {
-    spdlog::info("restored from etcd: Seq {}, {} files, {} KiB", install.restored.seq,
-                 install.restored.files, install.restored.bytes / 1024);
+    spdlog::info("restored the journal from etcd up to #{} ({} {}, {})", install.restored.seq,
+                 install.restored.files, install.restored.files == 1 ? "file" : "files",
+                 store::format_size(install.restored.bytes));
     if (const auto installed = host_.install(); !installed) return end(installed.error());
     writer_.installed();
     status_.took_over();

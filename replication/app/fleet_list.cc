@@ -15,7 +15,7 @@
 namespace vxs::replication {
 namespace {
 
-constexpr const char* kColumns = "{:<20} {:<20} {:<10} {:>12} {:>5} {:>12} {:>6} {}";
+constexpr const char* kColumns = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>6} {}";
 
 struct Row {
   std::string name;  ///< Pool::name_of()
@@ -86,11 +86,12 @@ void print_line(const Row& row) {
       writer.state == WriterKey::State::kStopped || writer.state == WriterKey::State::kResigned;
   const bool is_silent = silent > kSilentAfter && !has_ended;
   const auto& [version, no_xenstore] = row.xenstore;
-  fmt::print(kColumns, row.name, writer.host, is_silent ? "silent" : state_name(writer.state),
+  fmt::print(kColumns, row.name, writer.host, is_silent ? "unreachable" : state_name(writer.state),
              heard ? span_text(silent) + " ago" : "?", row.vms, writer.seq, writer.epoch,
              version.empty() ? "-" : protocol::escaped(version));
-  fmt::print("{}\n",
-             no_xenstore.empty() ? "" : "  no Xenstore since " + protocol::escaped(no_xenstore));
+  fmt::print("{}\n", no_xenstore.empty()
+                         ? ""
+                         : "  Xenstore unreachable since " + protocol::escaped(no_xenstore));
 }
 
 }  // namespace
@@ -107,9 +108,9 @@ int run(Context& context, const ListOptions& options) {
     rows.insert(rows.end(), answers[i]->begin(), answers[i]->end());
   }
   if (rows.empty())
-    return exit_code == kExitOk ? report(kExitRefused, "etcd has no store") : exit_code;
+    return exit_code == kExitOk ? report(kExitRefused, "no stores found in etcd") : exit_code;
   if (!options.json) {
-    fmt::print(kColumns, "STORE", "HOST", "STATE", "HEARD", "VMS", "SEQ", "EPOCH", "VERSION");
+    fmt::print(kColumns, "STORE", "HOST", "STATE", "LAST SEEN", "VMS", "SEQ", "TERM", "VERSION");
     fmt::print("\n");
   }
   for (const Row& row : rows) options.json ? print_json(row) : print_line(row);

@@ -63,10 +63,11 @@ tl::expected<Place, int> find_place(const std::vector<Pool>& pools, const std::s
   if (places.empty() && silent != 0) return tl::unexpected(silent);
   if (places.empty()) {
     return tl::unexpected(report(
-        kExitRefused, fmt::format("etcd has no store {}: `vxs fleet` lists those it has", wanted)));
+        kExitRefused,
+        fmt::format("store '{}' not found in etcd; run `vxs fleet` to list the stores", wanted)));
   }
   return tl::unexpected(
-      report(kExitRefused, fmt::format("several pools have a store {0}: say which, as in {1}",
+      report(kExitRefused, fmt::format("store name '{0}' is ambiguous: add the pool, as in {1}",
                                        wanted, places.front().pool->name_of(name))));
 }
 
@@ -89,7 +90,7 @@ tl::expected<Restored, std::string> restore(Etcd& etcd, const std::string& store
 
 Command daemon_on(const std::string& directory) {
   return {
-      .arguments = {"vxenstored", "--no-fork", "--xen", "off", "--after-reboot", "keep", "--config",
+      .arguments = {"vxenstored", "--no-fork", "--xen", "off", "--on-reboot", "restore", "--config",
                     "/dev/null", "--state-dir", directory + "/state", "--journal-dir",
                     directory + "/journal", "--pid-file", directory + "/pid"},
       .environment = {{"XENSTORED_RUNDIR", directory}, {"XENSTORED_PATH", directory + "/socket"}},
@@ -131,8 +132,8 @@ Command shell_in(const OpenOptions& options, const std::string& directory) {
   const char* const shell = std::getenv("SHELL");
   command.arguments = {shell == nullptr || *shell == '\0' ? "/bin/sh" : shell};
   fmt::print(stderr,
-             "xenstore-ls -f, vxs log and all others see this copy. What you write changes nothing "
-             "elsewhere.\nIt goes when you leave the shell.\n");
+             "Starting a shell in which vxs and the xenstore-* tools use a temporary copy of the "
+             "store.\nWrites affect only this copy, which is deleted when the shell exits.\n");
   return command;
 }
 
@@ -143,12 +144,14 @@ int run(Context& context, const OpenOptions& options) {
   if (!place) return place.error();
   const StoreEntry& store = place->store;
   const PrivateDirectory directory;
-  if (directory.path().empty()) return report(kExitUnusable, "cannot make a temporary directory");
+  if (directory.path().empty()) return report(kExitUnusable, "cannot create a temporary directory");
   const auto restored = restore(*place->pool->etcd, store.name, directory.path() + "/journal");
   if (!restored) return report(kExitUnusable, restored.error());
   if (restored->seq == 0) {
     return report(kExitRefused,
-                  fmt::format("etcd has nothing of the journal of {} yet", options.store));
+                  fmt::format("cannot open store '{}': etcd has no journal records for it yet. A "
+                              "host uploads its journal only with journal = true in [replication]",
+                              options.store));
   }
 
   Program daemon(daemon_on(directory.path()));
@@ -157,11 +160,12 @@ int run(Context& context, const OpenOptions& options) {
     if (daemon.wait(std::chrono::milliseconds(5)) || now() > late || context.signals.take()) {
       fmt::print(stderr, "{}",
                  store::make_posix_env()->read_file(directory.path() + "/log").value_or(""));
-      return report(kExitUnusable, "the private vxenstored does not start");
+      return report(kExitUnusable,
+                    "cannot start a temporary vxenstored on the copy; see its log above");
     }
   }
   wait_for_history(directory.path(), restored->seq);
-  fmt::print(stderr, "store {} of host {}: Seq {}, written at {}\n", options.store,
+  fmt::print(stderr, "opened store {} from host {} at #{} (last updated {})\n", options.store,
              store.writer.host, restored->seq, store.writer.time);
   Program program(shell_in(options, directory.path()));
   const int status = wait_for_end(program, context.signals);

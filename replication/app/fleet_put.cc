@@ -39,7 +39,8 @@ int run(Context& context, const PutOptions& options) {
   const auto env = store::make_posix_env();
   const auto seq = last_seq(*env, directory);
   if (!seq) return report(kExitUnusable, seq.error().what);
-  if (*seq == 0) return report(kExitRefused, fmt::format("{} has no journal", directory));
+  if (*seq == 0)
+    return report(kExitRefused, fmt::format("no journal records found in {}", directory));
   Writer writer(*env, {.store = options.store,
                        .host = context.options.name,
                        .id = fmt::format("{:016x}", env->random_bits()),
@@ -47,7 +48,7 @@ int run(Context& context, const PutOptions& options) {
                        .ttl = kTtl,
                        .interval = kTtl / 6,
                        .journal_dir = directory,
-                       .last = read_writer_key(directory + "/.writer"),
+                       .last = read_writer_key(directory + "/.leader"),
                        .local_seq = *seq,
                        .replaced_epoch = options.replace});
   writer.resign();  // as soon as all is there
@@ -55,15 +56,15 @@ int run(Context& context, const PutOptions& options) {
   const auto ended = run(writer, context.etcd, host);
   if (!ended) return report(kExitRefused, ended.error());
   if (host.was_interrupted() && writer.key().epoch == 0) {
-    return report(kExitUnusable, "interrupted: nothing was changed");
+    return report(kExitUnusable, "interrupted; etcd was not modified");
   }
   if (host.was_interrupted()) {
     return report(kExitUnusable,
-                  fmt::format("interrupted: store {0} is not complete, and nobody will serve it. "
-                              "`vxs fleet put {0} --replace {1}` begins again",
+                  fmt::format("interrupted; store '{0}' is incomplete and will not be served. Run "
+                              "`vxs fleet bootstrap {0} --replace {1}` to retry",
                               options.store, writer.key().epoch));
   }
-  fmt::print("store {} is in etcd: Seq {}, epoch {}\n", options.store, writer.key().seq,
+  fmt::print("bootstrapped store {} at #{} (term {})\n", options.store, writer.key().seq,
              writer.key().epoch);
   return kExitOk;
 }

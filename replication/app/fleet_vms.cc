@@ -103,9 +103,9 @@ class Fleet {
 void print_row(const VmEntry& vm, const FleetHost& host) {
   std::string doubt;
   if (!host.xenstore_silent_since.empty()) {
-    doubt = "  no Xenstore since " + protocol::escaped(host.xenstore_silent_since);
+    doubt = "  Xenstore unreachable since " + protocol::escaped(host.xenstore_silent_since);
   }
-  if (!host.is_live()) doubt = fmt::format("  silent for {}", span_text(host.silent));
+  if (!host.is_live()) doubt = fmt::format("  host unreachable for {}", span_text(host.silent));
   fmt::print("{:<24} {:<36} {:<20} {:>5} {}{}\n", protocol::escaped(vm.name()), vm.uuid, host.store,
              vm.domid, protocol::escaped(vm.since), doubt);
 }
@@ -115,6 +115,21 @@ void print_error(const std::string& text) {
   const char* const no_colour = std::getenv("NO_COLOR");
   const bool is_red = isatty(STDERR_FILENO) != 0 && (no_colour == nullptr || *no_colour == '\0');
   fmt::print(stderr, "{}error: {}{}\n", is_red ? "\x1b[31m" : "", text, is_red ? "\x1b[0m" : "");
+}
+
+/// Lists the domains of a duplicate VM: "web1 (dom1) on host-a and web1 (dom4) on host-b".
+std::string describe_domains(const DoubleStart& duplicate, const Hosts& hosts) {
+  std::vector<std::string> domains;
+  for (const FleetHost& host : hosts) {
+    if (std::ranges::count(duplicate.hosts, host.store) == 0) continue;
+    for (const VmEntry& vm : host.vms) {
+      if (vm.uuid != duplicate.uuid) continue;
+      const std::string name = protocol::escaped(vm.name());
+      domains.push_back(name.empty() ? fmt::format("dom{} on {}", vm.domid, host.store)
+                                     : fmt::format("{} (dom{}) on {}", name, vm.domid, host.store));
+    }
+  }
+  return fmt::format("{}", fmt::join(domains, " and "));
 }
 
 /// What is listed, in which a VM that runs twice is an error.
@@ -146,15 +161,15 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
         std::any_of(one.hosts.begin(), one.hosts.end(), is_wanted);
     if (!is_listed) continue;
     ++errors;
-    print_error(fmt::format(
-        "VM {} ({}) has run on {} at once for {}: both may write to its disks, so stop one now",
-        protocol::escaped(one.name), one.uuid, fmt::join(one.hosts, " and "),
-        span_text(one.seconds)));
+    print_error(
+        fmt::format("duplicate VM {}: {} have been running at the same time for {}. This can "
+                    "corrupt its disks: stop all but one immediately",
+                    one.uuid, describe_domains(one, hosts), span_text(one.seconds)));
   }
-  if (listed == 0 && options.pattern.empty()) return report(kExitRefused, "no VM is known there");
+  if (listed == 0 && options.pattern.empty()) return report(kExitRefused, "no VMs found");
   if (listed == 0) {
     return report(kExitRefused,
-                  fmt::format("no VM has the name or UUID '{0}' (try '{0}*')", options.pattern));
+                  fmt::format("no VM name or UUID matches '{0}'; try '{0}*'", options.pattern));
   }
   return errors > 0 ? kExitRefused : kExitOk;
 }
@@ -170,9 +185,10 @@ int run(Context& context, const VmsOptions& options) {
   if (!options.host.empty()) {
     const auto is_other = [&](const auto& each) { return !is_called(each.store, options.host); };
     if (std::all_of(hosts.begin(), hosts.end(), is_other)) {
-      return exit_code(report(kExitRefused, fmt::format("etcd knows no host {}: `vxs fleet` lists "
-                                                        "those it knows",
-                                                        options.host)));
+      return exit_code(
+          report(kExitRefused,
+                 fmt::format("host '{}' not found in etcd; run `vxs fleet` to list the hosts",
+                             options.host)));
     }
   }
   const int listed = print_vms(hosts, options);
@@ -180,8 +196,8 @@ int run(Context& context, const VmsOptions& options) {
   for (const FleetHost& host : hosts) {
     if (!is_called(host.store, options.host) || host.is_live()) continue;
     fmt::print(stderr,
-               "{} has been silent for {}: make sure that it is off before you start its VMs "
-               "elsewhere\n",
+               "warning: {} has been unreachable for {}. Make sure it is powered off before you "
+               "start its VMs on another host\n",
                host.store, span_text(host.silent));
   }
   return exit_code(listed);

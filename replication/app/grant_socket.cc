@@ -17,14 +17,14 @@ tl::expected<GrantSocket, std::string> GrantSocket::listen(const std::string& ru
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) {
-    return tl::unexpected(fmt::format("{} is too long for a socket's name", path));
+    return tl::unexpected(fmt::format("cannot listen on {}: socket path is too long", path));
   }
   std::memcpy(address.sun_path, path.c_str(), path.size());
   process::Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   (void)::unlink(path.c_str());
   if (::bind(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
       ::chmod(path.c_str(), 0600) != 0 || ::listen(socket.get(), 4) != 0) {
-    return tl::unexpected(fmt::format("cannot listen at {}: {}", path, std::strerror(errno)));
+    return tl::unexpected(fmt::format("cannot listen on {}: {}", path, std::strerror(errno)));
   }
   return GrantSocket(std::move(socket));
 }

@@ -1,12 +1,15 @@
 // Only this file includes CLI11.
 #include "replication/app/options.hh"
 
+#include <fmt/format.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
 
 #include <algorithm>
 #include <array>
+#include <charconv>
+#include <limits>
 
 #include "daemon/host/version.hh"
 #include "protocol/path.hh"
@@ -18,7 +21,8 @@ namespace {
 
 constexpr const char* kDefaultConfig = "/etc/vxenstored/vxenstored.toml";
 constexpr const char* kExitCodes =
-    "Exit status: 0 ok, 1 nothing found or refused, 2 usage, 3 etcd or the journal cannot be used.";
+    "Exit status:\n  0  Success\n  1  Nothing found, or the operation was refused\n  2  Invalid "
+    "command line or configuration\n  3  etcd or the journal is unavailable\n";
 
 /// Keys of [replication] that are options of a subcommand.
 constexpr std::array<std::string_view, 4> kCopyKeys{"vms", "vm-keys", "journal", "interval-ms"};
@@ -27,7 +31,8 @@ constexpr int kMostVmKeys = 16;
 
 std::string check_name(const std::string& name) {
   if (is_name(name)) return {};
-  return "'" + name + "' is no name: letters, digits, '-', '_' and '.', 64 at most";
+  return "invalid name '" + name +
+         "': expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '-' or '.'";
 }
 
 /// Takes one value of a section [fleet.NAME].
@@ -60,7 +65,7 @@ class Sections final : public CLI::ConfigBase {
   std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
     std::string text;
     for (std::string line; std::getline(input, line);) text += line + '\n';
-    if (input.bad()) throw CLI::ConfigError("cannot be read");
+    if (input.bad()) throw CLI::ConfigError("cannot read the file");
     auto values = parse_config_text(text);
     if (!values) throw CLI::ConfigError("line " + values.error());
     std::vector<CLI::ConfigItem> items;
@@ -70,12 +75,12 @@ class Sections final : public CLI::ConfigBase {
         continue;
       }
       CLI::ConfigItem item;
-      if (value.section == "shared-store") {
+      if (value.section == "ha-store") {
         item.parents = {"serve"};
         if (value.key == "name") value.key = "store";
       }
       if (std::find(kCopyKeys.begin(), kCopyKeys.end(), value.key) != kCopyKeys.end()) {
-        item.parents = {"copy"};
+        item.parents = {"mirror"};
       }
       item.name = value.key;
       item.inputs = std::move(value.values);
@@ -103,7 +108,20 @@ std::string check_vm_key(const std::string& key) {
   std::string scratch;
   const bool good = !key.starts_with('/') &&
                     protocol::canonicalize_path(key, {.guest_limit = 256}, scratch).has_value();
-  return good ? std::string() : "'" + key + "' is no node of a domain, such as control/shutdown";
+  return good ? std::string()
+              : "invalid node '" + key +
+                    "': expected a path relative to the domain path, such as control/shutdown";
+}
+
+/// Returns a validator that accepts decimal integers from `min` to `max`.
+auto check_range(std::uint64_t min, std::uint64_t max) {
+  return [min, max](const std::string& text) {
+    std::uint64_t value = 0;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+    const bool is_integer = error == std::errc() && end == text.data() + text.size();
+    if (is_integer && value >= min && value <= max) return std::string();
+    return fmt::format("invalid value '{}': expected an integer from {} to {}", text, min, max);
+  };
 }
 
 std::string host_name() {
@@ -128,91 +146,266 @@ struct Parsed {
 void add_common(CLI::App& app, Parsed& parsed) {
   ClientOptions& etcd = parsed.etcd;
   app.set_config("--config", kDefaultConfig,
-                 "Configuration file: [replication], [shared-store], [fleet]")
+                 fmt::format("Read [replication], [ha-store] and [fleet.*] from FILE\n"
+                             "(default: {})",
+                             kDefaultConfig))
       ->type_name("FILE");
   app.allow_config_extras(CLI::config_extras_mode::error);
   const CLI::Option* const members =
-      app.add_option("--etcd", etcd.members, "A member of the etcd cluster; give each of them")
+      app.add_option("--etcd", etcd.members,
+                     "Connect to this etcd endpoint; repeat for each member")
           ->type_name("URL");
   app.config_formatter(std::make_shared<Sections>(parsed.options.pools, *members));
-  app.add_option("--ca", etcd.ca, "Who signed the members' certificates")->type_name("FILE");
-  app.add_option("--cert", etcd.cert, "This host's certificate; its name is the etcd user")
+  app.add_option("--ca", etcd.ca, "Verify etcd's certificates against this CA")->type_name("FILE");
+  app.add_option("--cert", etcd.cert,
+                 "Authenticate with this client certificate; its common\nname is the etcd user")
       ->type_name("FILE");
-  app.add_option("--key", etcd.key, "The certificate's private key")->type_name("FILE");
-  app.add_flag("--insecure", etcd.insecure, "Allow http:// to other machines");
+  app.add_option("--key", etcd.key, "Use this private key for --cert")->type_name("FILE");
+  app.add_flag("--insecure", etcd.insecure, "Allow unencrypted http:// to remote endpoints");
   app.add_option("--name", parsed.options.name,
-                 "This host's name in etcd (default: the host's name)")
+                 "Set this host's name in etcd (default: the hostname)")
       ->type_name("NAME")
       ->check(check_name);
 }
 
 void add_copy(CLI::App& app, Parsed& parsed) {
-  CLI::App* copy =
-      app.add_subcommand("copy", "Tell etcd of this host's VMs and store, until it is stopped");
-  copy->add_flag("--vms,!--no-vms", parsed.copy.vms, "Which VMs run here (the default)");
+  CLI::App* copy = app.add_subcommand("mirror", "Mirror this host's VM list and journal to etcd");
+  copy->footer(
+      "Runs until it receives a signal.\n\n"
+      "Examples:\n"
+      "  vxenstored-replicate mirror            Mirror only the VM list\n"
+      "  vxenstored-replicate mirror --journal  Mirror the whole store as well\n");
+  copy->add_flag("--vms,!--no-vms", parsed.copy.vms,
+                 "Mirror the list of running VMs (default: on)");
   copy->add_option("--vm-keys", parsed.copy.vm_keys,
-                   "Nodes of each VM that the list has, below /local/domain/N")
-      ->type_name("NODE")
+                   "Include these nodes of each VM in the list (up to 16,\n"
+                   "relative to /local/domain/N)")
+      ->type_name("NODE...")
       ->expected(1, kMostVmKeys)
       ->check(check_vm_key);
   copy->add_flag("--journal", parsed.copy.journal,
-                 "The whole journal. It holds every value, passwords too");
+                 "Mirror the journal, which contains every value,\nincluding passwords");
   copy->add_option("--journal-dir", parsed.copy.journal_dir,
-                   "The journal directory (default: as the daemon finds it)")
+                   "Read the journal from DIR (default: the daemon's)")
       ->type_name("DIR");
-  copy->add_option("--interval-ms", parsed.interval_ms, "How far the copy may be behind (1000)")
+  copy->add_option("--interval-ms", parsed.interval_ms,
+                   "Upload changes at this interval (default: 1000)")
       ->type_name("MS")
-      ->check(CLI::Range(100, 5'000));
+      ->check(check_range(100, 5'000));
 }
 
 void add_serve(CLI::App& app, Parsed& parsed) {
   ServeOptions& options = parsed.serve;
-  CLI::App* serve = app.add_subcommand(
-      "serve", "Serve a store that several hosts share, or wait to take it over");
-  serve->add_option("--store", options.store, "Its name in etcd (shared)")
+  CLI::App* serve = app.add_subcommand("serve", "Serve an HA store as its leader, or stand by");
+  serve->footer(
+      "Run this command on every host of the HA store. One host becomes the leader,\n"
+      "and the others stand by for failover.\n\n"
+      "Examples:\n"
+      "  vxenstored-replicate serve\n"
+      "  vxenstored-replicate serve --fence 'power-off {host}'\n");
+  serve->add_option("--store", options.store, "Set the store's name in etcd (default: ha)")
       ->type_name("NAME")
       ->check(check_name);
-  serve->add_option("--run-dir", options.run_dir, "Its socket and journal (/run/vxenstored-shared)")
+  serve
+      ->add_option("--run-dir", options.run_dir,
+                   "Keep the socket and journal in DIR\n(default: /run/vxenstored-ha)")
       ->type_name("DIR");
-  serve->add_option("--state-dir", options.state_dir, "Its history (/var/lib/vxenstored-shared)")
+  serve
+      ->add_option("--state-dir", options.state_dir,
+                   "Keep the history in DIR\n(default: /var/lib/vxenstored-ha)")
       ->type_name("DIR");
-  serve->add_option("--ttl-ms", parsed.ttl_ms, "Take over from a writer so long silent (1500)")
+  serve
+      ->add_option("--ttl-ms", parsed.ttl_ms,
+                   "Fail over after this long without a heartbeat from the\nleader (default: 1500)")
       ->type_name("MS")
-      ->check(CLI::Range(500, 600'000));
+      ->check(check_range(500, 600'000));
   serve
       ->add_option("--fence", options.fence,
-                   "Run this before taking over; {host} is the silent one. Not 0: try again later")
+                   "Run COMMAND before a failover, and retry until it\n"
+                   "succeeds; {host} expands to the previous leader")
       ->type_name("COMMAND");
-  serve->add_flag("--take-over", options.take_over,
-                  "Do not wait: somebody made sure that the last writer is dead");
+  serve->add_flag("--force-failover", options.take_over,
+                  "Become the leader without waiting or fencing; use only\n"
+                  "if the previous leader is known to be down");
 }
 
 void add_fleet(CLI::App& app, Parsed& parsed) {
-  CLI::App* fleet = app.add_subcommand("fleet", "The stores in etcd; alone: lists them");
+  CLI::App* fleet = app.add_subcommand("fleet", "Inspect the hosts, VMs and stores in etcd");
+  fleet->footer(
+      "Without a command, lists the stores.\n\n"
+      "Examples:\n"
+      "  vxs fleet                         List the stores and their hosts\n"
+      "  vxs fleet vms 'web*'              Find the hosts that run these VMs\n"
+      "  vxs fleet open host-a -- vxs log  Show the last changes on host-a\n");
   fleet->add_flag("--json", parsed.list.json, "Print one JSON object per line");
-  CLI::App* vms = fleet->add_subcommand("vms", "Which VM runs on which host");
-  vms->add_option("PATTERN", parsed.vms.pattern,
-                  "Of the name or UUID, as the shell has them: web*");
-  vms->add_option("--host", parsed.vms.host, "Those of this host, which may be dead")
+  CLI::App* vms = fleet->add_subcommand("vms", "List VMs and the hosts they run on");
+  vms->footer(
+      "Examples:\n"
+      "  vxs fleet vms 'web*'         Find the hosts that run these VMs\n"
+      "  vxs fleet vms --host host-a  List the last known VMs of host-a\n"
+      "  vxs fleet vms --json         Print one JSON object per VM\n");
+  vms->add_option("PATTERN", parsed.vms.pattern, "Match VM names or UUIDs against this glob");
+  vms->add_option("--host", parsed.vms.host, "List only this host's VMs, even if it is unreachable")
       ->type_name("NAME")
       ->check(check_store);
-  vms->add_flag("--last-boot", parsed.vms.last_boot, "Those that ran before a host started last");
-  fleet->add_subcommand("watch", "The same as JSON lines, as it changes");
-  CLI::App* open = fleet->add_subcommand(
-      "open", "Start a private daemon on a copy of a store, and a command or shell beside it");
-  open->add_option("STORE", parsed.open.store, "Its name in etcd")->required()->check(check_store);
-  open->add_option("COMMAND", parsed.open.command, "After --: the command and its arguments");
-  CLI::App* put = fleet->add_subcommand("put", "Make a store in etcd of a journal");
-  put->add_option("STORE", parsed.put.store, "Its name in etcd")->required()->check(check_name);
+  vms->add_flag("--last-boot", parsed.vms.last_boot,
+                "List the VMs that ran before the last reboot");
+  fleet->add_subcommand("watch", "Print all VMs, then each change, as JSON lines")
+      ->footer("Examples:\n  vxs fleet watch | jq .name\n");
+  CLI::App* open = fleet->add_subcommand("open", "Run a command on a temporary copy of a store");
+  open->footer(
+      "Starts a temporary vxenstored on the copy. Writes affect only the copy.\n\n"
+      "Examples:\n"
+      "  vxs fleet open host-a                    Start a shell\n"
+      "  vxs fleet open host-a -- vxs log -n 20   Show the last 20 changes\n"
+      "  vxs fleet open host-a -- xenstore-ls -f  List all nodes\n");
+  open->add_option("STORE", parsed.open.store, "Open this store (NAME or POOL/NAME)")
+      ->required()
+      ->check(check_store);
+  open->add_option("COMMAND", parsed.open.command, "Run this command (default: a shell)");
+  CLI::App* put = fleet->add_subcommand("bootstrap", "Create an HA store in etcd from a journal");
+  put->footer(
+      "Examples:\n"
+      "  vxs fleet bootstrap ha --journal-dir /run/vxenstored-ha/journal\n");
+  put->add_option("STORE", parsed.put.store, "Create the store under this name")
+      ->required()
+      ->check(check_name);
   put->add_option("--journal-dir", parsed.put.journal_dir,
-                  "The journal directory (default: as the daemon finds it)")
+                  "Read the journal from DIR (default: the daemon's)")
       ->type_name("DIR");
-  put->add_option("--replace", parsed.put.replace, "Replace the store that has this epoch")
-      ->type_name("EPOCH");
+  put->add_option("--replace", parsed.put.replace,
+                  "Overwrite the existing store if its term is TERM")
+      ->type_name("TERM")
+      ->check(check_range(1, std::numeric_limits<std::uint64_t>::max()));
+}
+
+/// Returns the innermost command that the command line selected.
+const CLI::App& selected_command(const CLI::App& app) {
+  const CLI::App* command = &app;
+  while (!command->get_subcommands().empty()) command = command->get_subcommands().front();
+  return *command;
+}
+
+/// Returns the subcommands that `command` defines, selected or not.
+std::vector<const CLI::App*> subcommands_of(const CLI::App& command) {
+  return command.get_subcommands([](const CLI::App*) { return true; });
+}
+
+/// Returns the command as users type it. They reach the fleet commands through vxs.
+std::string full_name(const CLI::App& command) {
+  if (command.get_name() == "fleet") return "vxs fleet";
+  const CLI::App* const parent = command.get_parent();
+  return parent == nullptr ? command.get_name() : full_name(*parent) + " " + command.get_name();
+}
+
+std::string usage_line(const CLI::App& command) {
+  std::string text = "Usage: " + full_name(command) + " [OPTIONS]";
+  for (const CLI::Option* option : command.get_options()) {
+    if (!option->get_positional()) continue;
+    const std::string name = option->get_name();
+    if (option->get_required()) {
+      text += " " + name;
+    } else {
+      text += option->get_expected_max() > 1 ? " [-- " + name + "...]" : " [" + name + "]";
+    }
+  }
+  if (!subcommands_of(command).empty()) {
+    text += command.get_parent() == nullptr ? " COMMAND" : " [COMMAND]";
+  }
+  return text + "\n";
+}
+
+/// Formats one entry of a help section. `description` may span several lines.
+std::string help_row(const std::string& name, const std::string& description) {
+  std::string text = fmt::format("  {:<22}", name);
+  const std::string indent(text.size(), ' ');
+  for (const char c : description) {
+    text += c;
+    if (c == '\n') text += indent;
+  }
+  return text + "\n";
+}
+
+/// Formats the positional arguments or the options of `command`, except --help.
+std::string option_rows(const CLI::App& command, bool positional) {
+  std::string text;
+  for (const CLI::Option* option : command.get_options()) {
+    if (option->get_positional() != positional || option == command.get_help_ptr()) continue;
+    std::string name = positional ? option->get_name()
+                                  : fmt::format("--{}", fmt::join(option->get_lnames(), ", --"));
+    if (!positional && option->get_expected_max() > 0) name += " " + option->get_type_name();
+    text += help_row(name, option->get_description());
+  }
+  return text;
+}
+
+/// Formats the help of `command`. CLI11's own formatter would print types and validators.
+std::string help_text(const CLI::App& app, const CLI::App& command) {
+  std::string text = usage_line(command) + "\n" + command.get_description() + "\n";
+  const auto add_section = [&text](std::string_view title, const std::string& rows) {
+    if (!rows.empty()) text += fmt::format("\n{}:\n{}", title, rows);
+  };
+  std::string commands;
+  for (const CLI::App* each : subcommands_of(command)) {
+    commands += help_row(each->get_name(), each->get_description());
+  }
+  add_section("Commands", commands);
+  add_section("Arguments", option_rows(command, true));
+  if (&command != &app) add_section("Options", option_rows(command, false));
+  add_section("Global options",
+              option_rows(app, false) + help_row("-h, --help", "Print this help and exit"));
+  return fmt::format("{}\n{}\n{}", text, command.get_footer(), kExitCodes);
+}
+
+/// Returns the first argument that no command or option accepted, or "" if there is none.
+std::string first_unparsed(const CLI::App& app) {
+  for (const std::string& argument : app.remaining(true)) {
+    if (argument != "--") return argument;
+  }
+  return {};
+}
+
+/// Rewords a CLI11 error. `unparsed` is the result of first_unparsed().
+std::string describe_error(const CLI::ParseError& error, const CLI::App& command,
+                           const std::string& unparsed) {
+  if (unparsed.starts_with('-')) return fmt::format("unknown option '{}'", unparsed);
+  std::vector<std::string> commands;
+  for (const CLI::App* each : subcommands_of(command)) commands.push_back(each->get_name());
+  if (!unparsed.empty()) {
+    if (commands.empty()) return fmt::format("unexpected argument '{}'", unparsed);
+    return fmt::format("unknown command '{}': expected one of {}", unparsed,
+                       fmt::join(commands, ", "));
+  }
+  std::string what = error.what();
+  const std::string kind = error.get_name();
+  if (kind == "RequiredError" && !commands.empty()) {
+    return fmt::format("missing command: expected one of {}", fmt::join(commands, ", "));
+  }
+  if (kind == "ArgumentMismatch") {
+    const std::string option = what.substr(0, what.find_first_of(": "));
+    const bool has_too_many = what.find("At Most") != std::string::npos;
+    return (has_too_many ? "too many values for " : "missing value for ") + option;
+  }
+  if (kind == "ConversionError") return "invalid value: " + what.substr(what.find(": ") + 2);
+  return what;
+}
+
+/// Returns the output and exit status for a command line that does not run a command: a request
+/// for help or the version, or a usage error.
+UsageEnd usage_end(const CLI::App& app, const CLI::ParseError& error) {
+  const CLI::App& command = selected_command(app);
+  const std::string unparsed = first_unparsed(app);
+  if (error.get_name() == "CallForVersion" || (unparsed == "version" && &command == &app)) {
+    return {0, fmt::format("vxenstored-replicate {}\n", daemon::kVersion)};
+  }
+  if (error.get_name() == "CallForHelp" || unparsed == "help") return {0, help_text(app, command)};
+  return {2, fmt::format("vxenstored-replicate: {}\n{}Run '{} --help' for more information.\n",
+                         describe_error(error, command, unparsed), usage_line(command),
+                         full_name(command))};
 }
 
 void choose(const CLI::App& app, Parsed& parsed) {
-  if (app.got_subcommand("copy")) {
+  if (app.got_subcommand("mirror")) {
     parsed.copy.interval = std::chrono::milliseconds(parsed.interval_ms);
     parsed.options.command = parsed.copy;
     return;
@@ -230,7 +423,7 @@ void choose(const CLI::App& app, Parsed& parsed) {
   }
   if (fleet->got_subcommand("watch")) parsed.options.command = WatchOptions{};
   if (fleet->got_subcommand("open")) parsed.options.command = parsed.open;
-  if (fleet->got_subcommand("put")) parsed.options.command = parsed.put;
+  if (fleet->got_subcommand("bootstrap")) parsed.options.command = parsed.put;
 }
 
 /// Whom the command asks. Error: who has no address.
@@ -255,9 +448,14 @@ tl::expected<void, std::string> choose_pools(Parsed& parsed) {
 }  // namespace
 
 tl::expected<Options, UsageEnd> parse_command_line(int argc, const char* const* argv) {
-  CLI::App app("vxenstored-replicate: copies of Xenstores in etcd", "vxenstored-replicate");
-  app.footer(kExitCodes);
-  app.set_version_flag("--version", "vxenstored-replicate " + std::string(daemon::kVersion));
+  CLI::App app("Replicate Xenstore to etcd and inspect the replicas", "vxenstored-replicate");
+  app.footer(
+      "Examples:\n"
+      "  vxenstored-replicate mirror --journal  Mirror this host's store to etcd\n"
+      "  vxenstored-replicate serve             Join the HA store\n"
+      "  vxenstored-replicate help serve        Print the options of a command\n");
+  app.set_version_flag("--version", "vxenstored-replicate " + std::string(daemon::kVersion))
+      ->description("Print the version and exit");
   app.require_subcommand(1);
   app.fallthrough();
   Parsed parsed;
@@ -266,6 +464,7 @@ tl::expected<Options, UsageEnd> parse_command_line(int argc, const char* const* 
   add_copy(app, parsed);
   add_serve(app, parsed);
   add_fleet(app, parsed);
+  if (argc <= 1) return tl::unexpected(UsageEnd{0, help_text(app, app)});
   const auto config_file = [&app] { return app.get_config_ptr()->as<std::string>(); };
   try {
     app.parse(argc, argv);
@@ -275,18 +474,20 @@ tl::expected<Options, UsageEnd> parse_command_line(int argc, const char* const* 
     if (what.starts_with(kUnknown)) what.replace(0, kUnknown.size(), "unknown key ");
     return tl::unexpected(
         UsageEnd{2, "vxenstored-replicate: " + config_file() + ": " + what + "\n"});
-  } catch (const CLI::ParseError& end) {
-    std::ostringstream text;
-    const int code = app.exit(end, text, text) == 0 ? 0 : 2;
-    return tl::unexpected(UsageEnd{code, text.str()});
+  } catch (const CLI::FileError&) {
+    return tl::unexpected(UsageEnd{
+        2, fmt::format("vxenstored-replicate: cannot open configuration file {}: it is missing, "
+                       "unreadable or not a regular file\n",
+                       config_file())});
+  } catch (const CLI::ParseError& error) {
+    return tl::unexpected(usage_end(app, error));
   }
   choose(app, parsed);
   if (const auto chosen = choose_pools(parsed); !chosen) {
     return tl::unexpected(UsageEnd{
-        2,
-        "vxenstored-replicate: no etcd is configured: say etcd = [\"https://HOST:2379\", …] in "
-        "the section [" +
-            chosen.error() + "] of " + config_file() + ", or --etcd URL\n"});
+        2, fmt::format("vxenstored-replicate: no etcd endpoint is configured: set etcd = "
+                       "[\"https://HOST:2379\"] in section [{}] of {}, or pass --etcd URL\n",
+                       chosen.error(), config_file())});
   }
   parsed.options.config = config_file();
   return std::move(parsed.options);

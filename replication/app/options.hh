@@ -22,9 +22,9 @@ struct CopyOptions {
 };
 /// serve: a store that hosts share; this one serves it, or waits to.
 struct ServeOptions {
-  std::string store = "shared";
-  std::string run_dir = "/run/vxenstored-shared";
-  std::string state_dir = "/var/lib/vxenstored-shared";
+  std::string store = "ha";
+  std::string run_dir = "/run/vxenstored-ha";
+  std::string state_dir = "/var/lib/vxenstored-ha";
   std::chrono::milliseconds ttl{1500};
   std::string fence;  ///< a shell command, with {host} for the silent one; empty: none
   bool take_over = false;

@@ -15,9 +15,8 @@ bool is_called(std::string_view name_of_store, std::string_view wanted) {
 }
 
 int report_silent(const Pool& pool, const std::string& why) {
-  return report(kExitUnusable, pool.name.empty()
-                                   ? why
-                                   : fmt::format("pool {} does not answer: {}", pool.name, why));
+  return report(kExitUnusable,
+                pool.name.empty() ? why : fmt::format("cannot query pool {}: {}", pool.name, why));
 }
 
 }  // namespace vxs::replication

@@ -58,8 +58,9 @@ std::vector<std::string> environment_of(const Command& command) {
   }
   ::execvpe(argv[0], argv, envp);
   const char* const reason = ::strerrordesc_np(errno);
-  for (const char* part : {"vxenstored-replicate: cannot run ", const_cast<const char*>(argv[0]),
-                           ": ", reason == nullptr ? "unknown error" : reason, "\n"}) {
+  for (const char* part :
+       {"vxenstored-replicate: cannot execute ", const_cast<const char*>(argv[0]), ": ",
+        reason == nullptr ? "unknown error" : reason, "\n"}) {
     (void)!::write(STDERR_FILENO, part, std::strlen(part));
   }
   ::_exit(kCannotRun);

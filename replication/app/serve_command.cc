@@ -57,15 +57,15 @@ class ServingHost final : public Host {
   }
 
   bool fence(const WriterKey& silent) override {
-    spdlog::warn("{}, the writer of store {}, has been silent for {} ms", silent.host,
-                 options_.store, options_.ttl.count());
+    spdlog::warn("leader {} of store '{}' has sent no heartbeat for {} ms; starting failover",
+                 silent.host, options_.store, options_.ttl.count());
     if (options_.fence.empty()) return true;
     std::string command = options_.fence;
     for (std::size_t at = 0; (at = command.find("{host}", at)) != std::string::npos;) {
       command.replace(at, 6, silent.host);
       at += silent.host.size();
     }
-    spdlog::info("running: {}", command);
+    spdlog::info("running fence command: {}", command);
     Program program({.arguments = {"/bin/sh", "-c", command}});
     // It ends when this program is to end, which attend() then hears of.
     std::vector<pollfd> ends{{.fd = program.fd(), .events = POLLIN, .revents = 0},
@@ -74,8 +74,9 @@ class ServingHost final : public Host {
     }
     const auto status = program.wait(std::chrono::milliseconds(0));
     if (status && *status != 0) {
-      spdlog::error("the fence command ended with {}: nobody takes over yet, it is tried again",
-                    *status);
+      spdlog::error(
+          "fence command exited with status {}; failover is postponed until a retry succeeds",
+          *status);
     }
     return status == 0;
   }
@@ -94,7 +95,8 @@ class ServingHost final : public Host {
   /// What nobody may fall behind, also if this host never serves.
   void remember(const WriterKey& key) {
     if (key.epoch > waits_for_ && key.host != context_.options.name) {
-      spdlog::info("{} has store {}: waiting until it ends or is silent", key.host, options_.store);
+      spdlog::info("{} is the leader of store '{}' (term {}); standing by", key.host,
+                   options_.store, key.epoch);
     }
     waits_for_ = std::max(waits_for_, key.epoch);
     if ((key.epoch == seen_.epoch && key.seq == seen_.seq) || now() < remember_at_) return;
@@ -106,8 +108,8 @@ class ServingHost final : public Host {
     note_.keep(writer.key());
     if (supervisor_) return;
     if (const auto started = start(); !started) return fail(writer, started.error());
-    spdlog::info("serving store {} at {}/socket, as epoch {}", options_.store, options_.run_dir,
-                 writer.key().epoch);
+    spdlog::info("serving store '{}' on {}/socket as leader (term {})", options_.store,
+                 options_.run_dir, writer.key().epoch);
   }
 
   tl::expected<void, std::string> start() {
@@ -117,8 +119,8 @@ class ServingHost final : public Host {
     socket_ = *std::move(socket);
     Command command{
         .arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork", "--durability",
-                      "quorum", "--xen", "off", "--after-reboot",
-                      "keep",  // whatever the file says of the host's own
+                      "quorum", "--xen", "off", "--on-reboot",
+                      "restore",  // whatever the file says of the host's own
                       "--pid-file", options_.run_dir + "/pid", "--state-dir", options_.state_dir,
                       "--journal-dir", directories_.journal()},
         .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
@@ -139,12 +141,12 @@ class ServingHost final : public Host {
     socket_.reset();  // a daemon that outlived its supervisor ends as well
     if (is_ending_) return writer.resign();
     if (now() - started_at_ > kEndPatience) tries_ = 0;
-    spdlog::error("the daemon's supervisor ended with {}", *status);
-    if (++tries_ >= kTries) fail(writer, "the daemon does not stay: the lines above say why");
+    spdlog::error("vxenstored-supervise exited with status {}", *status);
+    if (++tries_ >= kTries) fail(writer, "vxenstored keeps exiting (see the errors above)");
   }
 
   void begin_to_end(Writer& writer) {
-    spdlog::info("stopping");
+    spdlog::info("shutting down");
     is_ending_ = true;
     give_up_at_ = std::min(give_up_at_, now() + kEndPatience);
     if (supervisor_) {
@@ -220,7 +222,8 @@ int run(Context& context, const ServeOptions& options) {
   if (!ended) return report(kExitRefused, ended.error());
   if (host.outcome()) return kExitOk;
   // Others try meanwhile. Whoever starts this program again would only have the same lines again.
-  report(kExitUnusable, host.outcome().error() + "; this host tries again in a minute");
+  report(kExitUnusable,
+         host.outcome().error() + "; resigning, and waiting 1 minute before exiting");
   wait_for({context.signals.fd()}, now() + kAfterFailure);
   return kExitUnusable;
 }

@@ -19,7 +19,7 @@ tl::expected<void, std::string> wait_for_daemon_to_end(const SharedDirectories& 
     }
     const std::string path = directory + "/" + process::kLockName;
     for (const Time late = now() + patience;;) {
-      const auto lock = process::FileLock::acquire_now(path, "the directory of the shared store");
+      const auto lock = process::FileLock::acquire_now(path, "HA store lock file");
       if (lock) break;
       if (now() >= late) return tl::unexpected(lock.error().text);
       std::this_thread::sleep_for(std::chrono::milliseconds(2));
@@ -32,11 +32,12 @@ tl::expected<void, std::string> install_journal(const SharedDirectories& directo
   namespace fs = std::filesystem;
   const std::string journal = directories.journal();
   std::error_code error;
-  fs::remove_all(journal + ".was", error);
-  if (!error) fs::rename(journal, journal + ".was", error);
+  fs::remove_all(journal + ".old", error);
+  if (!error) fs::rename(journal, journal + ".old", error);
   if (!error) fs::rename(journal + ".new", journal, error);
   if (error) {
-    return tl::unexpected(fmt::format("cannot put {}.new in place: {}", journal, error.message()));
+    return tl::unexpected(
+        fmt::format("cannot install the restored journal {}.new: {}", journal, error.message()));
   }
   return {};
 }

@@ -11,7 +11,7 @@ struct SharedDirectories {
   std::string run, state;  ///< of the daemon
   [[nodiscard]] std::string journal() const { return run + "/journal"; }
   /// The newest writer that this host has seen.
-  [[nodiscard]] std::string seen() const { return state + "/seen"; }
+  [[nodiscard]] std::string seen() const { return state + "/last-leader"; }
 };
 
 /// Returns once no daemon of this store runs here any more: its directories are not locked. Error:

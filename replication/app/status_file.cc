@@ -66,26 +66,26 @@ std::string StatusFile::text(const Writer& writer, const std::string& trouble, T
   };
   const WriterKey& newest = writer.newest();
   const bool is_shared = newest.epoch > 0 && !is_copy(newest.state);
-  line("role", !writer.is_serving() ? "candidate" : is_shared ? "writer" : "copier");
+  line("role", !writer.is_serving() ? "candidate" : is_shared ? "leader" : "mirror");
   line("etcd", trouble.empty() ? "ok" : trouble);
   if (newest.epoch > 0) {
-    line("writer", newest.host);
-    line("epoch", std::to_string(newest.epoch));
+    line("leader", newest.host);
+    line("term", std::to_string(newest.epoch));
     line("seq", std::to_string(newest.seq));
   }
   if (writer.is_serving() && is_shared) {
-    const double left = seconds(writer.grant().until - now);
-    line("grant", left > 0 ? fmt::format("{:.1f} s left", left) : "over");
+    const Time remaining = std::max(writer.grant().until - now, Time::zero());
+    line("lease-remaining-ms", fmt::format("{:.0f}", milliseconds(remaining)));
   }
   if (const auto complete = writer.complete_at()) {
-    line("behind", fmt::format("{:.1f} s", seconds(now - *complete)));
+    line("lag-seconds", fmt::format("{:.1f}", seconds(now - *complete)));
   }
   if (transactions_ > 0) {
-    line("transactions", fmt::format("{:.1f} ms, the longest {:.1f} ms",
-                                     milliseconds(took_) / static_cast<double>(transactions_),
-                                     milliseconds(longest_)));
+    line("txn-latency-mean-ms",
+         fmt::format("{:.1f}", milliseconds(took_) / static_cast<double>(transactions_)));
+    line("txn-latency-max-ms", fmt::format("{:.1f}", milliseconds(longest_)));
   }
-  line("takeovers", std::to_string(takeovers_));
+  line("failovers", std::to_string(takeovers_));
   std::string errors;
   for (const auto& [kind, count] : errors_) {
     errors += fmt::format("{}{} x {}", errors.empty() ? "" : "; ", count, kind);

@@ -1,7 +1,6 @@
 #include "replication/app/stores.hh"
 
-#include <fmt/format.h>
-
+#include <algorithm>
 #include <string_view>
 
 namespace vxs::replication {
@@ -13,15 +12,12 @@ constexpr std::string_view kStores = "/vxs/store/";
 
 tl::expected<std::optional<StoreEntry>, std::string> find_store(Etcd& etcd,
                                                                 const std::string& name) {
-  const auto page = etcd.read({.from = writer_key_name(name)});
+  const auto page = etcd.read(leader_request(name));
   if (!page) return tl::unexpected(page.error());
-  if (page->keys.empty()) return std::nullopt;
-  const auto writer = parse_writer_key(page->keys[0].value);
-  if (!writer) {
-    return tl::unexpected(fmt::format("etcd's key {} has a value that this version does not know",
-                                      page->keys[0].key));
-  }
-  return StoreEntry{name, page->keys[0].revision, *writer};
+  const auto leader = parse_leader_reply(name, *page);
+  if (!leader) return tl::unexpected(leader.error());
+  if (!*leader) return std::nullopt;
+  return StoreEntry{name, page->keys[0].revision, **leader};
 }
 
 tl::expected<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd) {

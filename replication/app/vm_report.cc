@@ -52,9 +52,9 @@ void VmReport::look_at_daemon() {
   const XenstoreNote daemon = host_.daemon();
   if (daemon == daemon_) return;
   if (daemon.silent_since.empty() && !daemon_.silent_since.empty()) {
-    spdlog::info("the VM list follows Xenstore again");
+    spdlog::info("Xenstore is reachable again; resuming VM list updates");
   } else if (!daemon.silent_since.empty()) {
-    spdlog::warn("the VM list stays as it is: no Xenstore daemon has answered at {} since {}",
+    spdlog::warn("cannot update the VM list: no reply from the Xenstore daemon at {} since {}",
                  std::getenv("XENSTORED_PATH"), daemon.silent_since);
   }
   list_.update(daemon);

@@ -28,9 +28,9 @@ bool write_writer_key(const std::string& path, const WriterKey& key) {
 }
 
 tl::expected<WriterNote, std::string> WriterNote::open(const std::string& directory) {
-  auto lock = process::FileLock::acquire(directory + ".replicator", "the replicator's lock");
+  auto lock = process::FileLock::acquire(directory + ".replicator", "replicator lock file");
   if (!lock) return tl::unexpected(lock.error().text);
-  return WriterNote(directory + "/.writer", *std::move(lock));
+  return WriterNote(directory + "/.leader", *std::move(lock));
 }
 
 std::optional<WriterKey> WriterNote::last() const { return read_writer_key(path_); }

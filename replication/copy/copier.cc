@@ -26,7 +26,8 @@ tl::expected<void, std::string> Copier::adopt(const std::vector<KeyValue>& keys)
   for (const KeyValue& key : keys) {
     const auto piece = parse_piece_name(std::string_view(key.key).substr(prefix_.size()));
     if (!piece)
-      return tl::unexpected(fmt::format("etcd's key {} is no part of a journal", key.key));
+      return tl::unexpected(
+          fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)", key.key));
     // How long the last piece of a segment is does not show, so it is written once more.
     const auto [copy, is_new] =
         copied_.try_emplace(piece->file, Copy{.begin = piece->offset, .end = piece->offset});

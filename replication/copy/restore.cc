@@ -72,7 +72,9 @@ tl::expected<void, std::string> Restore::write(const KeyValue& piece) {
   const auto name = piece.key.starts_with(prefix_)
                         ? parse_piece_name(std::string_view(piece.key).substr(prefix_.size()))
                         : std::nullopt;
-  if (!name) return tl::unexpected(fmt::format("etcd's key {} is no part of a journal", piece.key));
+  if (!name)
+    return tl::unexpected(
+        fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)", piece.key));
   store::IoResult<void> done;
   if (name->file != name_) {
     if (done = close(); done) done = open(name->file);
@@ -82,7 +84,8 @@ tl::expected<void, std::string> Restore::write(const KeyValue& piece) {
   }
   if (!done) return tl::unexpected(done.error().what);
   if (name->offset != end_) {
-    return tl::unexpected(fmt::format("etcd lacks the bytes from {} of {}", end_, name->file));
+    return tl::unexpected(
+        fmt::format("cannot restore {} from etcd: data is missing at offset {}", name->file, end_));
   }
   end_ += piece.value.size();
   result_.extents.try_emplace(name->file, Extent{.begin = name->offset}).first->second.end = end_;

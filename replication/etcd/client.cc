@@ -26,8 +26,8 @@ constexpr int kFirstReconnectMs = 50;
 constexpr int kLastReconnectMs = 200;
 
 constexpr const char* kFull =
-    ". It is full: run `etcdctl compact REVISION`, `etcdctl defrag` for each member, and `etcdctl "
-    "alarm disarm` (docs/replication.md, \"When something fails\")";
+    ". To free space, run `etcdctl compact REVISION`, then `etcdctl defrag` on each member, then "
+    "`etcdctl alarm disarm`";
 
 struct Address {
   std::string target;  ///< "host:port"
@@ -43,19 +43,20 @@ tl::expected<Address, std::string> parse_address(const std::string& url, bool in
   const bool tls = url.starts_with("https://");
   if (!tls && !url.starts_with("http://")) {
     return tl::unexpected(
-        fmt::format("'{}' is no address of etcd: it begins with https:// or http://", url));
+        fmt::format("invalid etcd URL '{}': expected https:// or http:// at the start", url));
   }
   std::string target = url.substr(tls ? 8 : 7);
   while (target.ends_with('/')) target.pop_back();
   const std::size_t colon = target.rfind(':');
   if (target.empty() || target.find('/') != std::string::npos) {
-    return tl::unexpected(fmt::format("'{}' is no address of etcd: https://HOST:PORT", url));
+    return tl::unexpected(fmt::format("invalid etcd URL '{}': expected https://HOST:PORT", url));
   }
   if (colon == std::string::npos || target.ends_with(']')) target += ":2379";
   if (!tls && !insecure && !is_loopback(target)) {
-    return tl::unexpected(fmt::format(
-        "{} would send everything unencrypted: use https, or set insecure if the network is safe",
-        url));
+    return tl::unexpected(
+        fmt::format("refusing unencrypted connection to {}: use https, or set insecure = true "
+                    "(--insecure) on a trusted network",
+                    url));
   }
   return Address{std::move(target), tls};
 }
@@ -64,17 +65,18 @@ tl::expected<std::string, std::string> read_pem(const std::string& path) {
   if (path.empty()) return std::string();
   auto text = store::read_text(path);
   if (!text) {
-    return tl::unexpected(fmt::format("{}: cannot be read: {}", path, std::strerror(text.error())));
+    return tl::unexpected(fmt::format("cannot read {}: {}", path, std::strerror(text.error())));
   }
   if (text->find("-----BEGIN ") == std::string::npos) {
-    return tl::unexpected(fmt::format("{}: is no PEM file", path));
+    return tl::unexpected(
+        fmt::format("invalid certificate or key file {}: expected PEM format", path));
   }
   return *std::move(text);
 }
 
 tl::expected<grpc::SslCredentialsOptions, std::string> read_keys(const ClientOptions& options) {
   if (options.cert.empty() != options.key.empty()) {
-    return tl::unexpected(std::string("cert and key belong together: give both, or none"));
+    return tl::unexpected(std::string("cert and key must be set together"));
   }
   grpc::SslCredentialsOptions keys;
   for (const auto& [path, text] : {std::pair(&options.ca, &keys.pem_root_certs),
@@ -108,10 +110,9 @@ std::string advice(const grpc::Status& status, const std::string& key) {
   std::size_t end = 0;
   for (int slashes = 0; slashes < 4 && end < key.size(); ++end) slashes += key[end] == '/' ? 1 : 0;
   return fmt::format(
-      " for {0}. The certificate's common name is an etcd user, and a role gives it what it may "
-      "do: "
-      "`etcdctl role grant-permission ROLE --prefix=true readwrite {0}`, or read; or take another "
-      "certificate",
+      " for {0}. The etcd user is the certificate's common name: use another certificate, or run "
+      "`etcdctl role grant-permission ROLE --prefix=true readwrite {0}` for one of the user's "
+      "roles (read is enough to query)",
       key.substr(0, end));
 }
 
@@ -177,10 +178,9 @@ class Client final : public Etcd {
         channel.WaitForConnected(after(connect_ms_))) {
       return grpc::Status::OK;
     }
-    return {
-        grpc::StatusCode::UNAVAILABLE,
-        "no connection: is it running? Else look at http or https, and at ca, cert, key and their "
-        "dates"};
+    return {grpc::StatusCode::UNAVAILABLE,
+            "cannot connect; check that etcd is running, the URL scheme (http or https), the ca, "
+            "cert and key settings, and that the certificates have not expired"};
   }
 
   /// False: no answer of this member, and `error` says why; the next call goes to the next one.
@@ -243,7 +243,7 @@ class Client final : public Etcd {
 }  // namespace
 
 tl::expected<std::unique_ptr<Etcd>, std::string> connect(const ClientOptions& options) {
-  if (options.members.empty()) return tl::unexpected(std::string("no address of etcd is given"));
+  if (options.members.empty()) return tl::unexpected(std::string("no etcd endpoint is configured"));
   const auto keys = read_keys(options);
   if (!keys) return tl::unexpected(keys.error());
   auto client = std::make_unique<Client>();

@@ -83,7 +83,7 @@ std::optional<VmEntry> parse_vm(std::string_view uuid, std::string_view text) {
 }
 
 std::string xenstore_to_json(const XenstoreNote& note) {
-  return line_of({{"version", note.version}, {"silent-since", note.silent_since}});
+  return line_of({{"version", note.version}, {"unreachable-since", note.silent_since}});
 }
 
 XenstoreNote parse_xenstore(std::string_view text) {
@@ -92,7 +92,7 @@ XenstoreNote parse_xenstore(std::string_view text) {
     const auto found = object.is_object() ? object.find(key) : object.end();
     return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
   };
-  return {.version = word("version"), .silent_since = word("silent-since")};
+  return {.version = word("version"), .silent_since = word("unreachable-since")};
 }
 
 std::string last_boot_to_json(const LastBoot& last) {

@@ -47,7 +47,7 @@ Action Writer::next(Time now, const std::string& clock) {
   switch (phase_) {
     case Phase::kLooking:
       if (now < next_look_) return Wait{next_look_, {}};
-      return Read{.from = key_name_};
+      return leader_request(options_.store);
     case Phase::kFencing:
       return Fence{*other_};
     case Phase::kTaking:  // its transaction is never without doubt
@@ -167,9 +167,12 @@ void Writer::resolve(Time sent, Time now, const Page& page) {
     return consider(sent, now, page);
   }
   const auto other = key == nullptr ? std::nullopt : parse_writer_key(key->value);
-  why_ = other ? fmt::format("{} is the writer of store {} now (epoch {})", other->host,
-                             options_.store, other->epoch)
-               : fmt::format("etcd does not have the writer of store {} any more", options_.store);
+  why_ = other
+             ? fmt::format("lost leadership: {} is now the leader of store '{}' (term {})",
+                           other->host, options_.store, other->epoch)
+             : fmt::format(
+                   "lost leadership: the leader key of store '{}' is missing from etcd or invalid",
+                   options_.store);
   phase_ = Phase::kLost;
 }
 
@@ -212,22 +215,19 @@ void Writer::enter() {
 
 void Writer::check_restored() {
   if (restore_->result().seq < confirmed_.seq) {
-    return refuse(
-        fmt::format("store {} ends at Seq {} in etcd, and its writer had put {} there: "
-                    "somebody changed its keys. Nothing was changed here",
-                    options_.store, restore_->result().seq, confirmed_.seq));
+    return refuse(fmt::format(
+        "cannot restore store '{}': its journal in etcd ends at #{}, but the last leader committed "
+        "#{}. Its keys were modified externally; the local journal is unchanged",
+        options_.store, restore_->result().seq, confirmed_.seq));
   }
   phase_ = Phase::kInstalling;
 }
 
 void Writer::consider(Time sent, Time now, const Page& page) {
-  const KeyValue* const found = page.keys.empty() ? nullptr : &page.keys.front();
-  const auto key = found == nullptr ? std::nullopt : parse_writer_key(found->value);
-  if (found != nullptr && !key) {
-    return refuse(fmt::format("etcd's key {} has a value that this version does not know: {}",
-                              key_name_, found->value));
-  }
-  const std::int64_t revision = found == nullptr ? 0 : found->revision;
+  const auto leader = parse_leader_reply(options_.store, page);
+  if (!leader) return refuse(leader.error());
+  const std::optional<WriterKey>& key = *leader;
+  const std::int64_t revision = key ? page.keys.front().revision : 0;
   const bool is_first = revision_ < 0, has_changed = revision != revision_;
   if (has_changed) unchanged_since_ = now;
   // The other one may have been told to be patient for longer.
@@ -244,13 +244,14 @@ void Writer::consider(Time sent, Time now, const Page& page) {
   if (!key || is_own_ || is_free(key->state) || take_over_) return take();
   if (options_.role == Role::kCopy && has_changed && !is_first) {
     return refuse(
-        fmt::format("store {} is written by {} (id {}): two hosts have one name, or two "
-                    "replicators run here",
+        fmt::format("store '{}' is already being mirrored by {} (id {}): either two hosts have the "
+                    "same name, or another vxenstored-replicate is running on this host",
                     options_.store, key->host, key->id));
   }
   if (options_.role == Role::kPut && has_changed && !is_first) {
-    return refuse(fmt::format("{} serves store {}: stop vxenstored-shared there first", key->host,
-                              options_.store));
+    return refuse(
+        fmt::format("{} is serving store '{}': stop vxenstored-ha.service on that host first",
+                    key->host, options_.store));
   }
   if (sent - unchanged_since_ >= ttl) phase_ = Phase::kFencing;
 }
@@ -260,37 +261,36 @@ tl::expected<void, std::string> Writer::may_take(const std::optional<WriterKey>&
   const bool is_shared = options_.role != Role::kCopy;
   if (key && is_copy(key->state) == is_shared) {
     return tl::unexpected(
-        fmt::format("etcd's store {} is {}: choose another name", options_.store,
-                    is_shared ? "the copy of a host's own store" : "a shared one"));
+        fmt::format("store '{}' already exists in etcd as {}: choose another name", options_.store,
+                    is_shared ? "a host's mirror" : "an HA store"));
   }
   if (!is_shared) return {};
   if (options_.role == Role::kPut) {
     if (!key || key->epoch == options_.replaced_epoch) return {};
-    return tl::unexpected(
-        fmt::format("etcd has a store {}, of host {}, with Seq {}: --replace {} replaces it",
-                    options_.store, key->host, key->seq, key->epoch));
+    return tl::unexpected(fmt::format(
+        "store '{}' already exists in etcd (host {}, #{}): use --replace {} to overwrite it",
+        options_.store, key->host, key->seq, key->epoch));
   }
   if (!key && (options_.local_seq > 0 || highest_.epoch > 0)) {
     const Seq seq = std::max(options_.local_seq, highest_.seq);
     const bool is_here = options_.local_seq > 0 || highest_.host == options_.host;
-    const std::string owner = is_here ? "this host has one" : highest_.host + " had one";
-    const std::string place = is_here ? "here" : "on " + highest_.host;
+    const std::string owner = is_here ? "this host has records" : highest_.host + " had records";
+    const std::string place = is_here ? "on this host" : "on " + highest_.host;
     return tl::unexpected(fmt::format(
-        "etcd has no store {0}, {1} of Seq {2}: run `vxs fleet put {0} --journal-dir {3}` {4} to "
-        "publish it. To begin an empty one remove that directory, and the file `seen` in the state "
-        "directory, on each host",
+        "store '{0}' is missing from etcd, but {1} up to #{2}: run `vxs fleet bootstrap {0} "
+        "--journal-dir {3}` {4} to upload them. To start with an empty store instead, remove that "
+        "directory and the file `last-leader` in the state directory on every host",
         options_.store, owner, seq, options_.journal_dir, place));
   }
   const bool is_older = key && (key->epoch < highest_.epoch ||
                                 (key->epoch == highest_.epoch && key->seq < highest_.seq));
   if (!is_older) return {};
-  return tl::unexpected(fmt::format(
-      "etcd has epoch {} and Seq {} of store {}, this host has seen epoch {} and Seq "
-      "{}: etcd was restored from a backup. `vxs fleet put {} --replace {} --journal-dir {}` "
-      "publishes "
-      "what this host has",
-      key->epoch, key->seq, options_.store, highest_.epoch, highest_.seq, options_.store,
-      key->epoch, options_.journal_dir));
+  return tl::unexpected(
+      fmt::format("etcd has term {} and #{} for store '{}', but this host has seen term {} and "
+                  "#{}: etcd was probably restored from a backup. Run `vxs fleet bootstrap {} "
+                  "--replace {} --journal-dir {}` to upload this host's journal",
+                  key->epoch, key->seq, options_.store, highest_.epoch, highest_.seq,
+                  options_.store, key->epoch, options_.journal_dir));
 }
 
 void Writer::take() {

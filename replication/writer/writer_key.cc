@@ -6,11 +6,16 @@
 #include <array>
 #include <charconv>
 
+#include "protocol/escape.hh"
+
 namespace vxs::replication {
 namespace {
 
-constexpr std::array<std::string_view, 5> kStates{"copying", "stopped", "restoring", "serving",
+constexpr std::array<std::string_view, 5> kStates{"mirroring", "stopped", "restoring", "serving",
                                                   "resigned"};
+
+/// Starts every value of the leader key. The version covers all of a store's keys in etcd.
+constexpr std::string_view kFormatPrefix = "format=2 ";
 
 bool parse_number(std::string_view text, std::uint64_t& number) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -28,9 +33,9 @@ bool parse_word(std::string_view name, std::string_view value, WriterKey& key) {
   if (name == "host") key.host = value;
   if (name == "id") key.id = value;
   if (name == "time") key.time = value;
-  if (name == "epoch") return parse_number(value, key.epoch);
-  if (name == "beat") return parse_number(value, key.beat);
-  if (name == "ttl") return parse_number(value, key.ttl_ms);
+  if (name == "term") return parse_number(value, key.epoch);
+  if (name == "heartbeat") return parse_number(value, key.beat);
+  if (name == "ttl-ms") return parse_number(value, key.ttl_ms);
   if (name == "seq") return parse_number(value, key.seq);
   if (name == "state") return parse_state(value, key.state);
   return true;
@@ -51,7 +56,7 @@ std::string_view state_name(WriterKey::State state) {
 }
 
 std::string writer_key_name(std::string_view store) {
-  return fmt::format("/vxs/store/{}/writer", store);
+  return fmt::format("/vxs/store/{}/leader", store);
 }
 
 std::string journal_prefix(std::string_view store) {
@@ -59,12 +64,14 @@ std::string journal_prefix(std::string_view store) {
 }
 
 std::string to_text(const WriterKey& key) {
-  const std::string ttl = key.ttl_ms == 0 ? "" : fmt::format(" ttl={}", key.ttl_ms);
-  return fmt::format("host={} id={} epoch={} beat={} seq={} state={}{} time={}", key.host, key.id,
-                     key.epoch, key.beat, key.seq, state_name(key.state), ttl, key.time);
+  const std::string ttl = key.ttl_ms == 0 ? "" : fmt::format(" ttl-ms={}", key.ttl_ms);
+  return fmt::format("{}host={} id={} term={} heartbeat={} seq={} state={}{} time={}",
+                     kFormatPrefix, key.host, key.id, key.epoch, key.beat, key.seq,
+                     state_name(key.state), ttl, key.time);
 }
 
 std::optional<WriterKey> parse_writer_key(std::string_view text) {
+  if (!text.starts_with(kFormatPrefix)) return std::nullopt;
   WriterKey key;
   bool has_state = false;
   while (!text.empty()) {
@@ -77,6 +84,25 @@ std::optional<WriterKey> parse_writer_key(std::string_view text) {
   }
   if (!is_name(key.host) || key.id.empty() || key.epoch == 0 || !has_state) return std::nullopt;
   return key;
+}
+
+Read leader_request(std::string_view store) {
+  return {.from = writer_key_name(store),
+          .to = end_of_prefix(fmt::format("/vxs/store/{}/", store))};
+}
+
+tl::expected<std::optional<WriterKey>, std::string> parse_leader_reply(std::string_view store,
+                                                                       const Page& page) {
+  if (page.keys.empty()) return std::nullopt;
+  const KeyValue& last = page.keys.back();
+  const auto key = last.key == writer_key_name(store) ? parse_writer_key(last.value) : std::nullopt;
+  if (key) return key;
+  return tl::unexpected(fmt::format(
+      "unsupported format of store '{0}' in etcd ({1} = '{2}'): run the same version of "
+      "vxenstored-replicate on all hosts. If the data is from an older version, delete it with "
+      "`etcdctl del --prefix /vxs/store/{0}/`; a mirror then uploads its store again, and an HA "
+      "store must be recreated from its last leader's journal with `vxs fleet bootstrap`",
+      store, last.key, protocol::escaped(last.value)));
 }
 
 }  // namespace vxs::replication

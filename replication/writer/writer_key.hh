@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "protocol/ids.hh"
+#include "replication/etcd/etcd.hh"
 
 namespace vxs::replication {
 
@@ -45,10 +46,19 @@ struct WriterKey {
 [[nodiscard]] std::string writer_key_name(std::string_view store);
 [[nodiscard]] std::string journal_prefix(std::string_view store);
 
-/// "host=a id=5f3a epoch=12 beat=3456 seq=1234 state=serving time=2026-12-19T23:00:01Z"
+/// "format=2 host=a id=5f3a term=12 heartbeat=34 seq=1234 state=serving time=2026-12-19T23:00:01Z"
 [[nodiscard]] std::string to_text(const WriterKey& key);
 /// Skips words that a later version may add. Nothing: it lacks host, id, epoch or state, or a
 /// number is none.
 [[nodiscard]] std::optional<WriterKey> parse_writer_key(std::string_view text);
+
+/// Returns the request that reads the leader key of `store`. It also covers the store's keys that
+/// sort after the leader key. Format 2 has none, so any such key (`writer` in format 1) shows that
+/// the store exists in another format and must not be treated as missing.
+[[nodiscard]] Read leader_request(std::string_view store);
+/// Parses the reply to leader_request(). Returns nullopt if the store does not exist, and an error
+/// message with advice if its format is not supported.
+[[nodiscard]] tl::expected<std::optional<WriterKey>, std::string> parse_leader_reply(
+    std::string_view store, const Page& page);
 
 }  // namespace vxs::replication

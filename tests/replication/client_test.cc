@@ -111,7 +111,7 @@ TEST(EtcdClient, SaysWhatIsWrongWithAnAddress) {
   };
   EXPECT_EQ(why("http://localhost:2379"), "");
   EXPECT_EQ(why("https://10.0.0.1"), "");
-  EXPECT_THAT(why("10.0.0.1:2379"), HasSubstr("begins with https:// or http://"));
+  EXPECT_THAT(why("10.0.0.1:2379"), HasSubstr("expected https:// or http://"));
   EXPECT_THAT(why("http://10.0.0.1:2379"), HasSubstr("use https"));
   EXPECT_THAT(why("https://a/b"), HasSubstr("https://HOST:PORT"));
   EXPECT_THAT(why("https://"), HasSubstr("https://HOST:PORT"));
@@ -142,7 +142,7 @@ TEST(EtcdClient, ShowsItsCertificateAndChecksTheServers) {
   const auto half =
       replication::connect({.members = cluster.addresses(), .ca = ca, .cert = cert, .key = {}});
   ASSERT_FALSE(half.has_value());
-  EXPECT_THAT(half.error(), HasSubstr("belong together"));
+  EXPECT_THAT(half.error(), HasSubstr("must be set together"));
 }
 
 }  // namespace

@@ -192,7 +192,8 @@ TEST_F(CopierTest, ForeignKeysAreAnErrorAndNotGuessedAt) {
   Restore another(env_, "/r", kPrefix);
   const auto lacking = another.take(*etcd_.read(another.next()));
   ASSERT_FALSE(lacking.has_value());
-  EXPECT_EQ(lacking.error(), "etcd lacks the bytes from 0 of segment-0000000001");
+  EXPECT_EQ(lacking.error(),
+            "cannot restore segment-0000000001 from etcd: data is missing at offset 0");
 }
 
 // Everything that a daemon does to its directory, in any order, with copiers that begin anew: after

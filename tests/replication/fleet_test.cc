@@ -31,7 +31,7 @@ class Fleet : public testing::Test {
   support::ChildProcess start_copy(const std::string& host = "host-a") {
     return start_replicate(
         etcd_.addresses(), host,
-        {"copy", "--journal", "--interval-ms", "100", "--journal-dir", host_.journal_dir()},
+        {"mirror", "--journal", "--interval-ms", "100", "--journal-dir", host_.journal_dir()},
         host_.dir() + "/copy.log");
   }
   std::string copy_log() const { return support::contents(host_.dir() + "/copy.log"); }
@@ -110,8 +110,9 @@ TEST(FullEtcd, Bug_IsToldOfThoughItStillAnswersReads) {
   while (fill(keys).outcome == replication::Committed::Outcome::kDone) ASSERT_LT(++keys, 100);
   const support::VxenstoredProcess host({.parent_dir = "/dev/shm"});
   const std::string log = host.dir() + "/copy.log";
-  const auto copy = start_replicate(
-      etcd.addresses(), "host-a", {"copy", "--journal", "--journal-dir", host.journal_dir()}, log);
+  const auto copy =
+      start_replicate(etcd.addresses(), "host-a",
+                      {"mirror", "--journal", "--journal-dir", host.journal_dir()}, log);
   EXPECT_TRUE(eventually([&] {
     const std::string text = support::contents(log);
     return text.find("database space exceeded") != std::string::npos;
@@ -125,36 +126,36 @@ TEST_F(Fleet, TwoHostsWithOneNameAreToldSo) {
   // The interval is long, because a copier takes over from one that is silent for five of them.
   const Ended second = run_program(replicate(
       etcd_.addresses(), "host-a",
-      {"copy", "--journal", "--interval-ms", "2000", "--journal-dir", other.journal_dir()}));
+      {"mirror", "--journal", "--interval-ms", "2000", "--journal-dir", other.journal_dir()}));
   EXPECT_EQ(second.exit_code, 1);
-  EXPECT_THAT(second.err, HasSubstr("store host-a is written by host-a"));
+  EXPECT_THAT(second.err, HasSubstr("store 'host-a' is already being mirrored by host-a"));
   const Ended same = run_program(replicate(
-      etcd_.addresses(), "host-a", {"copy", "--journal", "--journal-dir", host_.journal_dir()}));
+      etcd_.addresses(), "host-a", {"mirror", "--journal", "--journal-dir", host_.journal_dir()}));
   EXPECT_EQ(same.exit_code, 3);
   EXPECT_THAT(same.err, HasSubstr("is in use by pid"));
 }
 
 TEST_F(Fleet, PutsAJournalIntoEtcdOnceOnly) {
   write("/a", "1");
-  const std::vector<std::string> put{"put", "shared", "--journal-dir", host_.journal_dir()};
+  const std::vector<std::string> put{"bootstrap", "ha", "--journal-dir", host_.journal_dir()};
   const Ended first = fleet(put);
   ASSERT_EQ(first.exit_code, 0) << first.err;
-  EXPECT_EQ(read_copy("/a", "shared"), "1\n");
+  EXPECT_EQ(read_copy("/a", "ha"), "1\n");
   write("/a", "2");
   const Ended second = fleet(put);
   EXPECT_EQ(second.exit_code, 1);
-  EXPECT_THAT(second.err, HasSubstr("--replace 1 replaces it"));
-  EXPECT_EQ(read_copy("/a", "shared"), "1\n");
+  EXPECT_THAT(second.err, HasSubstr("use --replace 1 to overwrite it"));
+  EXPECT_EQ(read_copy("/a", "ha"), "1\n");
   EXPECT_EQ(
-      fleet({"put", "shared", "--replace", "1", "--journal-dir", host_.journal_dir()}).exit_code,
+      fleet({"bootstrap", "ha", "--replace", "1", "--journal-dir", host_.journal_dir()}).exit_code,
       0);
-  EXPECT_EQ(read_copy("/a", "shared"), "2\n");
-  EXPECT_THAT(fleet({"--json"}).out, HasSubstr(R"("store":"shared")"));
+  EXPECT_EQ(read_copy("/a", "ha"), "2\n");
+  EXPECT_THAT(fleet({"--json"}).out, HasSubstr(R"("store":"ha")"));
 }
 
 TEST_F(Fleet, OpenPassesOnTheExitStatusAndLeavesNothingBehind) {
   write("/a", "1");
-  ASSERT_EQ(fleet({"put", "one", "--journal-dir", host_.journal_dir()}).exit_code, 0);
+  ASSERT_EQ(fleet({"bootstrap", "one", "--journal-dir", host_.journal_dir()}).exit_code, 0);
   const Ended seven = fleet({"open", "one", "--", "sh", "-c", "echo $XENSTORED_RUNDIR; exit 7"});
   EXPECT_EQ(seven.exit_code, 7);
   ASSERT_THAT(seven.out, HasSubstr("/vxs-fleet."));
@@ -168,8 +169,8 @@ TEST_F(Fleet, IsACommandOfVxs) {
       << "\"]\nname = \"host-c\"\n";
   const std::string config = host_.dir() + "/vxs.toml";
   write("/a/b", "c d");
-  const Ended put = run_program(
-      {"vxs", "--config", config, "fleet", "put", "one", "--journal-dir", host_.journal_dir()});
+  const Ended put = run_program({"vxs", "--config", config, "fleet", "bootstrap", "one",
+                                 "--journal-dir", host_.journal_dir()});
   ASSERT_EQ(put.exit_code, 0) << put.err;
   EXPECT_EQ(run_fleet({"vxs", "--config", config, "fleet", "open", "one", "--", "xenstore-ls", "-f",
                        "/a"})
@@ -183,10 +184,10 @@ TEST_F(Fleet, IsACommandOfVxs) {
 TEST(ReplicateOptions, Bug_AFileThatOpensAndCannotBeReadIsNamed) {
   const Ended ca = run_program(replicate({"https://127.0.0.1:1"}, "a", {"--ca", "/etc", "fleet"}));
   EXPECT_EQ(ca.exit_code, 2);
-  EXPECT_THAT(ca.err, HasSubstr("/etc: cannot be read: Is a directory"));
+  EXPECT_THAT(ca.err, HasSubstr("cannot read /etc: Is a directory"));
   const Ended config = run_program({"vxenstored-replicate", "--config", "/proc/self/mem", "fleet"});
   EXPECT_EQ(config.exit_code, 2);
-  EXPECT_THAT(config.err, HasSubstr("/proc/self/mem: cannot be read"));
+  EXPECT_THAT(config.err, HasSubstr("/proc/self/mem: cannot read the file"));
 }
 
 TEST(ReplicateOptions, AreThoseOfTheManual) {
@@ -194,13 +195,13 @@ TEST(ReplicateOptions, AreThoseOfTheManual) {
                                              "/tools/man/vxenstored-replicate.8");
   const std::regex option("--([a-z][a-z-]*)");
   for (const std::vector<std::string>& command : {std::vector<std::string>{},
-                                                  {"copy"},
+                                                  {"mirror"},
                                                   {"serve"},
                                                   {"fleet"},
                                                   {"fleet", "vms"},
                                                   {"fleet", "watch"},
                                                   {"fleet", "open"},
-                                                  {"fleet", "put"}}) {
+                                                  {"fleet", "bootstrap"}}) {
     std::vector<std::string> words{"vxenstored-replicate"};
     words.insert(words.end(), command.begin(), command.end());
     words.emplace_back("--help");
@@ -220,12 +221,39 @@ TEST(ReplicateOptions, SayWhatIsWrong) {
     EXPECT_EQ(ended.exit_code, 2);
     return ended.err;
   };
-  EXPECT_THAT(why({"fleet"}), HasSubstr("no etcd is configured"));
-  EXPECT_THAT(why({"--etcd", "http://127.0.0.1", "copy", "--no-vms"}),
-              HasSubstr("nothing is to be copied"));
+  EXPECT_THAT(why({"fleet"}), HasSubstr("no etcd endpoint is configured"));
+  EXPECT_THAT(why({"--etcd", "http://127.0.0.1", "mirror", "--no-vms"}),
+              HasSubstr("nothing to mirror"));
   EXPECT_THAT(why({"--etcd", "http://127.0.0.1", "fleet", "open", "a/b/c"}),
-              HasSubstr("is no name"));
+              HasSubstr("invalid name 'b/c'"));
   EXPECT_THAT(why({"--etcd", "http://10.0.0.1", "fleet"}), HasSubstr("use https"));
+  EXPECT_THAT(why({"fleet", "vsm"}),
+              HasSubstr("unknown command 'vsm': expected one of vms, watch, open, bootstrap"));
+  EXPECT_THAT(why({}), HasSubstr("missing command: expected one of mirror, serve, fleet"));
+  EXPECT_THAT(why({"fleet", "vms", "--hots"}),
+              HasSubstr("unknown option '--hots'\nUsage: vxs fleet vms [OPTIONS] [PATTERN]\n"));
+  EXPECT_THAT(why({"fleet", "vms", "a", "b"}), HasSubstr("unexpected argument 'b'"));
+  EXPECT_THAT(why({"fleet", "vms", "--host"}), HasSubstr("missing value for --host"));
+  EXPECT_THAT(why({"fleet", "open"}), HasSubstr("STORE is required\nUsage: vxs fleet open "));
+  EXPECT_THAT(why({"serve", "--ttl-ms", "1s"}),
+              HasSubstr("--ttl-ms: invalid value '1s': expected an integer from 500 to 600000"));
+}
+
+TEST(ReplicateOptions, HelpHasExamplesAndNoParserInternals) {
+  using Words = std::vector<std::string>;
+  for (const Words& command :
+       {Words{}, Words{"mirror"}, Words{"serve"}, Words{"fleet"}, Words{"fleet", "vms"},
+        Words{"fleet", "watch"}, Words{"fleet", "open"}, Words{"fleet", "bootstrap"}}) {
+    Words words{"vxenstored-replicate", "--config", "/dev/null", "help"};
+    words.insert(words.end(), command.begin(), command.end());
+    const Ended help = run_program(words);
+    EXPECT_EQ(help.exit_code, 0) << help.err;
+    EXPECT_THAT(help.out, HasSubstr("\nExamples:\n"));
+    EXPECT_FALSE(
+        std::regex_search(help.out, std::regex(R"(TEXT|REQUIRED|\bU?INT\b|\{false|.{81})")))
+        << help.out;
+  }
+  EXPECT_THAT(run_program({"vxenstored-replicate"}).out, HasSubstr("\nCommands:\n"));
 }
 
 }  // namespace

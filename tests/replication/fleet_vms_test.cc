@@ -51,7 +51,7 @@ class FleetVms : public testing::Test {
   // The copier of a host, which finds the Xenstore at this socket.
   ChildProcess start_copy(const std::string& host, const std::string& socket) {
     setenv("XENSTORED_PATH", socket.c_str(), 1);
-    auto copy = start_replicate(etcd_.addresses(), host, {"copy", "--interval-ms", "100"},
+    auto copy = start_replicate(etcd_.addresses(), host, {"mirror", "--interval-ms", "100"},
                                 dir_.path() + "/" + host);
     unsetenv("XENSTORED_PATH");
     return copy;
@@ -111,7 +111,7 @@ TEST_F(FleetVms, ListsWhatRunsOnHostsWithEitherDaemon) {
               testing::AllOf(HasSubstr(R"("host":"host-b","live":true,"name":"db\u001b")"),
                              Not(HasSubstr("web-1"))));
   EXPECT_EQ(fleet({"vms", "web"}).exit_code, 1);
-  EXPECT_THAT(fleet({"vms", "--host", "host-c"}).err, HasSubstr("etcd knows no host host-c"));
+  EXPECT_THAT(fleet({"vms", "--host", "host-c"}).err, HasSubstr("host 'host-c' not found"));
   ASSERT_TRUE(eventually([&] { return read_file("watch").find(kWeb) != std::string::npos; }));
   machine_a.destroy(5);
   ASSERT_TRUE(eventually([&] { return fleet({"vms", "web*"}).exit_code == 1; }));
@@ -127,11 +127,14 @@ TEST_F(FleetVms, SaysWhatIsDangerous) {
   put_host("host-c", 300, old_vm(kDb, "db"));
   const Ended twice = fleet({"vms"});
   EXPECT_EQ(twice.exit_code, 1);
-  EXPECT_THAT(twice.err, HasSubstr(fmt::format("VM web ({}) has run on host-a and host-b", kWeb)));
+  EXPECT_THAT(twice.err,
+              HasSubstr(fmt::format(
+                  "duplicate VM {}: web (dom7) on host-a and web (dom7) on host-b", kWeb)));
   EXPECT_THAT(fleet({"vms", "--json", "web"}).out, HasSubstr(R"("also-on":["host-b"])"));
   const Ended silent = fleet({"vms", "--host", "host-c"});
   EXPECT_EQ(silent.exit_code, 0);
-  EXPECT_THAT(silent.err, HasSubstr("host-c has been silent for 5 min: make sure that it is off"));
+  EXPECT_THAT(silent.err,
+              HasSubstr("host-c has been unreachable for 5 min. Make sure it is powered off"));
   EXPECT_THAT(fleet({"vms", "--host", "host-c", "--last-boot"}).out, HasSubstr(kDb));
 }
 
@@ -171,7 +174,8 @@ TEST_F(FleetVms, AMigrationIsNoDoubleStartAtAnyOfItsSteps) {
   // Somebody takes the sender's domain for the VM, and lets it go on.
   rename(sender, "web");
   ASSERT_TRUE(names("web", "web"));
-  EXPECT_THAT(fleet({"vms"}).err, HasSubstr("has run on host-a and host-b at once"));
+  EXPECT_THAT(fleet({"vms"}).err,
+              HasSubstr("on host-a and web (dom7) on host-b have been running at the same time"));
   machine_a.destroy(7);
   EXPECT_TRUE(eventually([&] { return fleet({"vms"}).err.empty(); }));
 }
@@ -187,20 +191,22 @@ TEST_F(FleetVms, ShowsWhichXenstoreAHostHasAndWhetherItAnswers) {
   };
   ASSERT_TRUE(shows("  1 " + version + "\n")) << fleet({}).out << read_file("host-a");
   ASSERT_TRUE(shows("  1 -\n")) << fleet({}).out << read_file("host-b");
-  EXPECT_THAT(fleet({}).out, Not(HasSubstr("no Xenstore")));
+  EXPECT_THAT(fleet({}).out, Not(HasSubstr("Xenstore unreachable")));
   // It hangs: its connections are there, and nobody is told anything.
   host_a.process().signal(SIGSTOP);
   const std::string now = clock_before(0);
-  ASSERT_TRUE(shows("no Xenstore since " + now.substr(0, 10))) << read_file("host-a");
+  ASSERT_TRUE(shows("Xenstore unreachable since " + now.substr(0, 10))) << read_file("host-a");
   EXPECT_TRUE(eventually([&] {
-    return read_file("host-a").find("has answered at " + host_a.socket_path()) != std::string::npos;
+    return read_file("host-a").find("no reply from the Xenstore daemon at " +
+                                    host_a.socket_path()) != std::string::npos;
   })) << read_file("host-a");
   EXPECT_THAT(fleet({"--json"}).out, HasSubstr(R"("xenstore-silent-since":"20)"));
   host_a.process().signal(SIGCONT);
-  EXPECT_TRUE(eventually([&] { return fleet({}).out.find("no Xenstore") == std::string::npos; }))
-      << read_file("host-a");
+  EXPECT_TRUE(eventually([&] {
+    return fleet({}).out.find("Xenstore unreachable") == std::string::npos;
+  })) << read_file("host-a");
   host_a.kill9();
-  EXPECT_TRUE(shows("no Xenstore since ")) << read_file("host-a");
+  EXPECT_TRUE(shows("Xenstore unreachable since ")) << read_file("host-a");
 }
 
 TEST_F(FleetVms, ThePageShowsTheVmsOfAllHostsAndWhichOneIsSilent) {
@@ -254,17 +260,17 @@ TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {
               testing::AllOf(HasSubstr(kDb), Not(HasSubstr(kWeb))));
   EXPECT_THAT(ask("", {"vms", "--host", "host-a"}).out,
               testing::AllOf(HasSubstr(kDb), HasSubstr(kWeb)));
-  EXPECT_THAT(ask("", {"open", "host-a"}).err, HasSubstr("say which, as in paris/host-a"));
-  EXPECT_THAT(ask("", {"open", "rome/host-b"}).err, HasSubstr("nothing of the journal"));
+  EXPECT_THAT(ask("", {"open", "host-a"}).err, HasSubstr("add the pool, as in paris/host-a"));
+  EXPECT_THAT(ask("", {"open", "rome/host-b"}).err, HasSubstr("no journal records"));
 
   // What runs in one pool and in another one is found, too.
   put_host(rome, "host-c", kLive, old_vm(kWeb, "web"));
-  EXPECT_THAT(ask("", {"vms"}).err, HasSubstr("has run on paris/host-a and rome/host-c"));
+  EXPECT_THAT(ask("", {"vms"}).err, HasSubstr("on paris/host-a and web (dom7) on rome/host-c"));
 
   const std::string oslo = fmt::format("[fleet.oslo]\netcd = ['http://127.0.0.1:{}']", free_port());
   const Ended partly = ask(oslo, {});
   EXPECT_EQ(partly.exit_code, 3);
-  EXPECT_THAT(partly.err, HasSubstr("pool oslo does not answer: etcd at 127.0.0.1:"));
+  EXPECT_THAT(partly.err, HasSubstr("cannot query pool oslo: etcd at 127.0.0.1:"));
   EXPECT_EQ(partly.out.substr(0, partly.out.find('\n')),
             stores.out.substr(0, stores.out.find('\n')));
   EXPECT_THAT(partly.out, HasSubstr("rome/host-b"));
@@ -278,7 +284,7 @@ TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {
   EXPECT_THAT(one.out, testing::AllOf(HasSubstr("host-a"), Not(HasSubstr("/"))));
   EXPECT_THAT(ask("[fleet.oslo]\nmembers = 'x'", {}).err,
               HasSubstr("unknown key fleet.oslo.members"));
-  EXPECT_THAT(ask("[fleet.oslo]\nca = 'x'", {}).err, HasSubstr("in the section [fleet.oslo]"));
+  EXPECT_THAT(ask("[fleet.oslo]\nca = 'x'", {}).err, HasSubstr("in section [fleet.oslo]"));
   EXPECT_THAT(ask("[fleet]\netcd = 'x'", {}).err, HasSubstr("such as [fleet.paris]"));
 }
 

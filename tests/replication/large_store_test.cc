@@ -41,12 +41,12 @@ void publish_domains(const EtcdCluster& etcd, std::uint64_t count) {
   daemon.stop(SIGTERM, static_cast<int>(support::kPatience.count()));
   const Ended put = run_program(
       replicate(etcd.addresses(), "a",
-                {"fleet", "put", "shared", "--journal-dir", directory.path() / "journal"}));
+                {"fleet", "bootstrap", "ha", "--journal-dir", directory.path() / "journal"}));
   ASSERT_EQ(put.exit_code, 0) << put.err;
 }
 
 std::optional<replication::WriterKey> writer(replication::Etcd& etcd) {
-  const auto page = etcd.read({.from = replication::writer_key_name("shared")});
+  const auto page = etcd.read({.from = replication::writer_key_name("ha")});
   if (!page || page->keys.empty()) return std::nullopt;
   return replication::parse_writer_key(page->keys[0].value);
 }

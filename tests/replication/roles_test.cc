@@ -58,7 +58,7 @@ TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
   const Ended given = shell(roles);
   ASSERT_EQ(given.exit_code, 0) << given.err << given.out;
 
-  const auto copy = start_replicate(etcd.addresses(), "host-a", as("host-a", {"copy"}), pem("a"));
+  const auto copy = start_replicate(etcd.addresses(), "host-a", as("host-a", {"mirror"}), pem("a"));
   const auto fleet = [&](const std::string& user) {
     return run_fleet(replicate(etcd.addresses(), "x", as(user, {"fleet"})));
   };
@@ -66,7 +66,8 @@ TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
       << support::contents(pem("a"));
 
   // Another host's name, and the list of all.
-  const auto other = start_replicate(etcd.addresses(), "host-b", as("host-a", {"copy"}), pem("b"));
+  const auto other =
+      start_replicate(etcd.addresses(), "host-b", as("host-a", {"mirror"}), pem("b"));
   EXPECT_TRUE(eventually([&] { return !support::contents(pem("b")).empty(); }));
   EXPECT_THAT(support::contents(pem("b")),
               testing::AllOf(HasSubstr("permission denied for /vxs/store/host-b/"),
@@ -77,7 +78,7 @@ TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
 
   // One who only reads cannot make a store.
   const auto written =
-      start_replicate(etcd.addresses(), "host-c", as("operator", {"copy"}), pem("c"));
+      start_replicate(etcd.addresses(), "host-c", as("operator", {"mirror"}), pem("c"));
   EXPECT_TRUE(eventually([&] { return !support::contents(pem("c")).empty(); }));
   EXPECT_THAT(support::contents(pem("c")), HasSubstr("permission denied for /vxs/store/host-c/"));
 }

@@ -92,7 +92,7 @@ TEST(SharedStore, AnEmptiedEtcdIsRefusedAndPutAgain) {
                 .outcome,
             replication::Committed::Outcome::kDone);
   EXPECT_NE(a.replicator().wait(support::kPatience).value_or(0), 0);
-  EXPECT_THAT(a.log(), HasSubstr("`vxs fleet put shared --journal-dir "));
+  EXPECT_THAT(a.log(), HasSubstr("`vxs fleet bootstrap ha --journal-dir "));
   EXPECT_EQ(read(a, "/a"), "");
 }
 
@@ -104,8 +104,8 @@ TEST(SharedStore, ADamagedJournalIsNotServedAndNotChanged) {
   a.kill_all();
   const auto client = etcd.connect_patiently();
   const replication::Read journal{
-      .from = replication::journal_prefix("shared"),
-      .to = replication::end_of_prefix(replication::journal_prefix("shared"))};
+      .from = replication::journal_prefix("ha"),
+      .to = replication::end_of_prefix(replication::journal_prefix("ha"))};
   auto damaged = client->read(journal)->keys;
   // The middle of the large value, whose record is not the last one.
   for (auto& piece : damaged) {
@@ -120,8 +120,8 @@ TEST(SharedStore, ADamagedJournalIsNotServedAndNotChanged) {
               replication::Committed::Outcome::kDone);
   }
   SharedHost b(etcd, "b");
-  ASSERT_TRUE(
-      eventually([&] { return b.log().find("tries again in a minute") != std::string::npos; }));
+  ASSERT_TRUE(eventually(
+      [&] { return b.log().find("waiting 1 minute before exiting") != std::string::npos; }));
   EXPECT_EQ(read(b, "/a"), "");
   // But for a segment's published length, which is in its first piece.
   const auto contents = [](std::vector<replication::KeyValue> pieces) {
@@ -209,10 +209,10 @@ TEST(SharedStore, WhileEtcdIsFullAnswersWaitAndPeopleAreToldWhatToDo) {
   Ended good;
   ASSERT_TRUE(eventually([&] {
     good = status(a);
-    return testing::Matches(testing::ContainsRegex("records behind: +0\n"))(good.out);
+    return testing::Matches(testing::ContainsRegex("lag-records: +0\n"))(good.out);
   })) << good.out;
   EXPECT_EQ(good.exit_code, 0) << good.out << good.err;
-  EXPECT_THAT(good.out, testing::ContainsRegex("role: +writer\n +etcd: +ok\n +writer: +a\n"));
+  EXPECT_THAT(good.out, testing::ContainsRegex("role: +leader\n +etcd: +ok\n +leader: +a\n"));
 
   etcd.fill();
   support::WireClient client(a.socket());
@@ -243,7 +243,7 @@ struct Faults {
   }
   // The one that the key names.
   SharedHost* writer() {
-    const auto page = client->read({.from = replication::writer_key_name("shared")});
+    const auto page = client->read({.from = replication::writer_key_name("ha")});
     if (!page || page->keys.empty()) return nullptr;
     const auto key = replication::parse_writer_key(page->keys[0].value);
     for (const auto& host : hosts) {
@@ -273,13 +273,13 @@ struct Fault {
   void (*strike)(SharedHost&) = [](SharedHost&) {};
 };
 const Fault kFaults[]{
-    {.name = "writer killed", .kills_host = true},
-    {.name = "writer hangs", .strike = [](SharedHost& host) { host.signal_all(SIGSTOP); }},
-    {.name = "writer cut off", .strike = [](SharedHost& host) { host.cut_off(); }},
+    {.name = "leader killed", .kills_host = true},
+    {.name = "leader hangs", .strike = [](SharedHost& host) { host.signal_all(SIGSTOP); }},
+    {.name = "leader cut off", .strike = [](SharedHost& host) { host.cut_off(); }},
     {.name = "etcd's leader killed", .kills_leader = true},
     {.name = "replicator hangs",
      .strike = [](SharedHost& host) { host.replicator().signal(SIGSTOP); }},
-    {.name = "writer and etcd's leader killed", .kills_host = true, .kills_leader = true},
+    {.name = "leader and etcd's leader killed", .kills_host = true, .kills_leader = true},
     {.name = "etcd full", .fills_etcd = true},
 };
 

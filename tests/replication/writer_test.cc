@@ -106,7 +106,7 @@ TEST_F(WriterTest, ASilentWriterIsReplacedAfterTheTtlAndNotBefore) {
   EXPECT_EQ(b_.writer->key().epoch, 2u);
   // The first one learns it with its next transaction.
   EXPECT_EQ(a_.run(milliseconds(200)), std::nullopt);
-  EXPECT_THAT(a_.stopped, HasSubstr("b is the writer of store s now (epoch 2)"));
+  EXPECT_THAT(a_.stopped, HasSubstr("b is now the leader of store 's' (term 2)"));
   EXPECT_FALSE(a_.writer->is_serving());
 }
 
@@ -132,11 +132,11 @@ TEST_F(WriterTest, AReplicatorThatIsStartedAgainGoesOnWithoutRestoring) {
 TEST_F(WriterTest, AnEmptiedEtcdIsNotTakenForAnEmptyStore) {
   etcd_.keys().clear();
   a_.start();
-  EXPECT_EQ(
-      a_.run(kTtl),
-      "etcd has no store s, this host has one of Seq 2: run `vxs fleet put s --journal-dir "
-      "/d` here to publish it. To begin an empty one remove that directory, and the file `seen` in "
-      "the state directory, on each host");
+  EXPECT_EQ(a_.run(kTtl),
+            "store 's' is missing from etcd, but this host has records up to #2: run `vxs fleet "
+            "bootstrap s --journal-dir /d` on this host to upload them. To start with an empty "
+            "store instead, remove that directory and the file `last-leader` in the state "
+            "directory on every host");
   EXPECT_TRUE(etcd_.keys().empty());
   EXPECT_EQ(*last_seq(a_.env, "/d"), 2u);
 }
@@ -153,10 +153,11 @@ TEST_F(WriterTest, Bug_AHostThatNeverServedRemembersWhatItSaw) {
   again.seen = b_.writer->newest();
   etcd_.keys().clear();
   b_.writer.emplace(b_.env, again);
-  EXPECT_THAT(b_.run(kTtl).value_or(""), HasSubstr("etcd has no store s, a had one of Seq 3"));
+  EXPECT_THAT(b_.run(kTtl).value_or(""),
+              HasSubstr("store 's' is missing from etcd, but a had records up to #3"));
   etcd_.keys() = backup;
   b_.writer.emplace(b_.env, again);
-  EXPECT_THAT(b_.run(2 * kTtl).value_or(""), HasSubstr("etcd was restored from a backup"));
+  EXPECT_THAT(b_.run(2 * kTtl).value_or(""), HasSubstr("etcd was probably restored from a backup"));
 }
 
 // Bug: what was put there had an epoch that its own host had seen long before.
@@ -193,8 +194,23 @@ TEST_F(WriterTest, Bug_AnothersTtlCountsIfItIsLonger) {
 
 TEST_F(WriterTest, AnEmptiedEtcdStopsTheRunningWriterToo) {
   etcd_.keys().clear();
-  EXPECT_THAT(a_.run(kTtl).value_or(""), HasSubstr("this host has one of Seq 2"));
-  EXPECT_THAT(a_.stopped, HasSubstr("etcd does not have the writer of store s any more"));
+  EXPECT_THAT(a_.run(kTtl).value_or(""), HasSubstr("this host has records up to #2"));
+  EXPECT_THAT(a_.stopped, HasSubstr("the leader key of store 's' is missing"));
+}
+
+TEST_F(WriterTest, Format1StoreIsRefusedAndLeftUnchanged) {
+  const std::string old_key = "/vxs/store/s/writer";
+  etcd_.keys().erase(writer_key_name("s"));
+  etcd_.keys()[old_key] = {old_key, "host=a id=1 epoch=1 beat=1 seq=2 state=serving", 1};
+  const std::size_t key_count = etcd_.keys().size();
+  using Role = WriterOptions::Role;
+  for (const Role role : {Role::kCopy, Role::kServe, Role::kPut}) {
+    b_.writer.emplace(b_.env, b_.options(role));
+    EXPECT_THAT(b_.run(2 * kTtl).value_or(""),
+                testing::AllOf(HasSubstr("unsupported format of store 's'"),
+                               HasSubstr("etcdctl del --prefix /vxs/store/s/")));
+    EXPECT_EQ(etcd_.keys().size(), key_count);
+  }
 }
 
 TEST_F(WriterTest, ARestoredBackupOfEtcdIsRefused) {
@@ -208,7 +224,7 @@ TEST_F(WriterTest, ARestoredBackupOfEtcdIsRefused) {
   for (Host* host : {&a_, &b_}) {
     EXPECT_THAT(
         host->run(2 * kTtl).value_or(""),
-        HasSubstr("etcd has epoch 1 and Seq 2 of store s, this host has seen epoch 1 and Seq 3"));
+        HasSubstr("etcd has term 1 and #2 for store 's', but this host has seen term 1 and #3"));
   }
 }
 
@@ -216,12 +232,12 @@ TEST_F(WriterTest, AJournalThatLacksWhatItsWriterPutThereIsRefused) {
   etcd_.keys().erase(etcd_.keys().lower_bound("/vxs/store/s/journal/"));
   b_.start();
   EXPECT_THAT(b_.run(2 * kTtl).value_or(""),
-              HasSubstr("ends at Seq 0 in etcd, and its writer had put 2"));
+              HasSubstr("ends at #0, but the last leader committed #2"));
 }
 
 TEST_F(WriterTest, ACopyAndASharedStoreDoNotTakeEachOthersName) {
   b_.writer.emplace(b_.env, b_.options(WriterOptions::Role::kCopy));
-  EXPECT_THAT(b_.run(kTtl).value_or(""), HasSubstr("a shared one: choose another name"));
+  EXPECT_THAT(b_.run(kTtl).value_or(""), HasSubstr("as an HA store: choose another name"));
 }
 
 TEST_F(WriterTest, OtherKeysOfAHostGoAlongWithItsCopyOrByThemselves) {
@@ -288,11 +304,14 @@ TEST(WriterKeyTest, IsTextForPeopleAndSkipsWhatALaterVersionAdds) {
                       .state = WriterKey::State::kServing,
                       .time = "2026-12-19T23:00:01Z"};
   const std::string text =
-      "host=a id=5f3a epoch=12 beat=3456 seq=1234 state=serving time=2026-12-19T23:00:01Z";
+      "format=2 host=a id=5f3a term=12 heartbeat=3456 seq=1234 state=serving "
+      "time=2026-12-19T23:00:01Z";
   EXPECT_EQ(to_text(key), text);
   EXPECT_EQ(parse_writer_key(text + " new=1"), key);
-  for (const char* bad : {"", "host=a", "host=a id=b epoch=x state=serving",
-                          "host=a id=b epoch=1 state=dancing", "id=b epoch=1 state=serving"}) {
+  for (const char* bad :
+       {"", "format=2 host=a", "format=2 host=a id=b term=x state=serving",
+        "format=2 host=a id=b term=1 state=dancing", "format=2 id=b term=1 state=serving",
+        "host=a id=b term=1 state=serving", "format=3 host=a id=b term=1 state=serving"}) {
     EXPECT_EQ(parse_writer_key(bad), std::nullopt) << bad;
   }
 }

@@ -32,9 +32,10 @@ int run(Context& context, const FleetOptions& options) {
   setenv("PATH", ((path == nullptr ? "/usr/bin:/bin" : path) + std::string(":/usr/sbin")).c_str(),
          1);
   execvp(kProgram, argv.data());
-  std::cerr << "vxs: cannot run " << kProgram
-            << ", which has this command: " << std::strerror(errno)
-            << ". It is a program of its own, because it needs gRPC\n";
+  const int error = errno;
+  std::cerr << "vxs: cannot execute " << kProgram << ": " << std::strerror(error)
+            << "\nhint: vxs fleet needs " << kProgram
+            << ", which is packaged separately because it depends on gRPC\n";
   return kExitUnreadable;
 }
 

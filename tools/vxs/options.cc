@@ -266,16 +266,22 @@ void add_stream_commands(CLI::App& app, Parsed& parsed) {
 
 /// All that follows is for vxenstored-replicate.
 void add_fleet(CLI::App& app) {
-  app.add_subcommand("fleet", "The stores of all hosts, as far as they are copied to etcd")
+  app.add_subcommand("fleet", "Inspect the hosts, VMs and stores in etcd")
       ->prefix_command()
       ->fallthrough(false)
       ->footer(
-          "vxs fleet                        lists the stores\n"
-          "vxs fleet vms [PATTERN]          which VM runs on which host; fleet watch: as it "
-          "changes\n"
-          "vxs fleet open STORE [-- CMD]    starts a private daemon on a copy, and CMD or a shell\n"
-          "vxs fleet put STORE              makes a store in etcd of this host's journal\n"
-          "vxs fleet COMMAND --help, and vxenstored-replicate(8), have the options.");
+          "Commands:\n"
+          "  vms [PATTERN]        List VMs and the hosts they run on\n"
+          "  watch                Print all VMs, then each change, as JSON lines\n"
+          "  open STORE [-- CMD]  Run a command on a temporary copy of a store\n"
+          "  bootstrap STORE      Create an HA store in etcd from a journal\n"
+          "\n"
+          "Without a command, lists the stores. For the options, see vxs fleet COMMAND --help\n"
+          "or vxenstored-replicate(8).\n"
+          "\n"
+          "Examples:\n"
+          "  vxs fleet vms 'web*'              Find the hosts that run these VMs\n"
+          "  vxs fleet open host-a -- vxs log  Show the last changes on host-a");
 }
 
 CommandOptions chosen(const CLI::App& app, const Parsed& parsed) {
