@@ -30,7 +30,7 @@ void add_step(DeviceRecord& device, const Mark& mark, std::string what) {
 
 std::string state_text(std::string_view state) {
   const std::string_view name = store::xenbus_state(state);
-  return name.empty() ? "state \"" + std::string(state) + '"' : std::string(name);
+  return name.empty() ? "invalid state \"" + std::string(state) + '"' : std::string(name);
 }
 
 /// Another attempt to connect the same device, after it was removed.
@@ -110,7 +110,7 @@ void set_state(DeviceRecord& device, bool is_front, const NodeChange& change) {
   end.state = state;
   end.entered = change.mark;
   end.was_ready = end.was_ready || state == "2" || state == "3" || state == "4";
-  const std::string what = (is_front ? "front " : "back ") + state_text(state);
+  const std::string what = (is_front ? "frontend " : "backend ") + state_text(state);
   // Toolstacks make both ends at once: one line tells it.
   const bool is_second = change.is_new && state == "1" && !device.steps.empty() &&
                          device.steps.back().mark.seq == change.mark.seq;
@@ -126,7 +126,7 @@ void note_hotplug(DeviceRecord& device, std::string_view key, const NodeChange& 
   if (!change.value || change.value->empty()) return;
   device.hotplug = change.mark;
   if (is_status && !device.ended) {
-    add_step(device, change.mark, "hotplug status: " + *change.value);
+    add_step(device, change.mark, "hotplug " + *change.value);
   }
 }
 
@@ -257,7 +257,8 @@ void DeviceTable::apply_error(const NodeChange& change) {
   if (side.error) return;  // what follows from the first one
   side.error = change.mark;
   side.error_text = *change.value;
-  add_step(*device, change.mark, (is_front ? "front error: " : "back error: ") + *change.value);
+  add_step(*device, change.mark,
+           (is_front ? "frontend error: " : "backend error: ") + *change.value);
 }
 
 }  // namespace vxs::diagnosis

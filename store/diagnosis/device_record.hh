@@ -42,7 +42,7 @@ struct DeviceRecord {
   std::optional<Mark> ended;      ///< when the toolstack began to remove it
   std::vector<Step> steps;
 
-  [[nodiscard]] std::string name() const { return device_class + ' ' + id; }
+  [[nodiscard]] std::string name() const { return store::device_name(device_class, id); }
   /// The value of a back-end's node; "" if there is none.
   [[nodiscard]] std::string_view key(std::string_view name) const;
 };

@@ -15,7 +15,7 @@ using protocol::Access;
 
 std::string state_name(const std::string& state) {
   const std::string_view name = store::xenbus_state(state);
-  return name.empty() ? "in a state that does not exist, \"" + state + '"' : std::string(name);
+  return name.empty() ? '"' + state + "\" (invalid)" : std::string(name);
 }
 
 std::string dom(DomId domid) { return "dom" + std::to_string(domid); }
@@ -23,16 +23,17 @@ std::string dom(DomId domid) { return "dom" + std::to_string(domid); }
 /// Who serves the back-ends of a class, for a person to look at.
 std::string driver_of(std::string_view back_class) {
   constexpr std::array<std::pair<std::string_view, std::string_view>, 6> kDrivers{{
-      {"vif", "is xen-netback loaded?"},
-      {"vbd", "is xen-blkback loaded?"},
-      {"pci", "is xen-pciback loaded?"},
-      {"vscsi", "is xen-scsiback loaded?"},
-      {"vtpm", "does the vTPM domain run?"},
-      {"vbd3", "does tapdisk run?"},
+      {"vif", "Check that xen-netback is loaded"},
+      {"vbd", "Check that xen-blkback is loaded"},
+      {"pci", "Check that xen-pciback is loaded"},
+      {"vscsi", "Check that xen-scsiback is loaded"},
+      {"vtpm", "Check that the vTPM domain is running"},
+      {"vbd3", "Check that tapdisk is running"},
   }};
   const auto* const found =
       std::ranges::find(kDrivers, back_class, [](const auto& driver) { return driver.first; });
-  return std::string(found == kDrivers.end() ? "does its device model run?" : found->second);
+  return std::string(found == kDrivers.end() ? "Check that the device model is running"
+                                             : found->second);
 }
 
 bool is_of_kernel(std::string_view back_class) {
@@ -43,7 +44,7 @@ bool is_of_kernel(std::string_view back_class) {
 std::string script_of(const DeviceRecord& device) {
   const std::string_view path = device.key("script");
   const std::string_view name = path.substr(path.rfind('/') + 1);
-  return name.empty() ? "the hotplug script" : "the hotplug script " + std::string(name);
+  return name.empty() ? "the hotplug script" : "hotplug script " + std::string(name);
 }
 
 class Rules {
@@ -83,16 +84,16 @@ class Rules {
     if (auto failed = script_error(device_)) errors.push_back(*std::move(failed));
     if (lacks_disk() && device_.key("hotplug-status") == "connected" && device_.hotplug) {
       errors.push_back(event(Cause::kNoImage, *device_.hotplug,
-                             script_of(device_) + " found no disk: is there a file or device " +
-                                 std::string(device_.key("params")) + '?'));
+                             script_of(device_) + " found no disk. Check that " +
+                                 std::string(device_.key("params")) + " exists"));
     }
     if (device_.back.error) {
       errors.push_back(event(Cause::kBackendError, *device_.back.error,
-                             "the back-end's driver reports: " + device_.back.error_text));
+                             "the backend driver reported an error: " + device_.back.error_text));
     }
     if (device_.front.error) {
       errors.push_back(event(Cause::kFrontendError, *device_.front.error,
-                             "the guest's driver reports: " + device_.front.error_text));
+                             "the frontend driver reported an error: " + device_.front.error_text));
     }
     const auto first = std::ranges::min_element(errors, {}, &Finding::time_us);
     return first == errors.end() ? std::nullopt : std::optional(*first);
@@ -108,13 +109,14 @@ class Rules {
   [[nodiscard]] std::optional<Finding> half_made() const {
     const bool has_front = !device_.front.state.empty();
     if (has_front && !device_.back.state.empty()) return std::nullopt;
-    const std::string half = has_front ? "has no back-end" : "was not finished";
+    const std::string half = has_front ? "has no backend" : "is incomplete";
     if (device_.ended) {
       return event(Cause::kToolstackGaveUp, *device_.ended,
-                   device_.ended->by.name + " removed it before it was finished");
+                   device_.ended->by.name + " removed the device before its setup was complete");
     }
     return event(Cause::kToolstackDied, device_.made,
-                 device_.made.by.name + " stopped in the middle: " + device_.name() + ' ' + half);
+                 device_.made.by.name + " probably exited or hung during setup: " + device_.name() +
+                     ' ' + half);
   }
 
   [[nodiscard]] std::optional<Finding> left_over() const {
@@ -122,18 +124,18 @@ class Rules {
     const End& front = device_.front;
     const bool by_back = (back.is_left_over || back.has_replaced) && !back.was_ready;
     if (!by_back && !front.is_left_over) return std::nullopt;
-    const std::string text = std::string("the ") + (by_back ? "back-end" : "front-end") +
-                             " of an earlier " + dom(vm_.life.domid) +
-                             " was still there, so that its driver did not begin anew";
+    const std::string text = std::string("orphaned ") + (by_back ? "backend" : "frontend") +
+                             " nodes of an earlier " + dom(vm_.life.domid) +
+                             " still existed, so the driver did not reinitialise the device";
     return event(Cause::kLeftOver, device_.made, text);
   }
 
   [[nodiscard]] std::optional<Finding> back_end_absent() const {
     if (device_.back.was_ready || device_.back.state != "1") return std::nullopt;
     const std::string_view driver = device_.back_class;
-    std::string text = "no driver took the back-end, which stayed Initialising: ";
+    std::string text = "no backend driver claimed the device, so it stayed in Initialising. ";
     text += driver_of(driver);
-    if (driver == "qdisk") text += " Is there " + std::string(device_.key("params")) + '?';
+    if (driver == "qdisk") text += " and that " + std::string(device_.key("params")) + " exists";
     return silence(Cause::kBackendAbsent, device_.back.entered,
                    is_of_kernel(driver) ? kBackendLimit : kDeviceModelLimit, std::move(text));
   }
@@ -151,9 +153,9 @@ class Rules {
                            vm_.end_us > since.time_us + kHotplugLimit + kGrace;
     if (is_orphan) {
       return event(Cause::kToolstackDied, since,
-                   vm_.toolstack + " stopped in the middle: " + script_of(device_) +
-                       " said nothing, and nobody gave up after " +
-                       std::to_string(kHotplugLimit / kSecond) + " s");
+                   script_of(device_) + " never reported a status, and " + vm_.toolstack +
+                       " did not clean up after its " + std::to_string(kHotplugLimit / kSecond) +
+                       " s timeout. The toolstack probably exited or hung");
     }
     return silence(Cause::kHotplugHung, since, kHotplugLimit,
                    script_of(device_) + " hung: it reported neither success nor an error");
@@ -166,11 +168,11 @@ class Rules {
     std::string what;
     const End* end = &device_.front;
     if (!may(device_.front.state_permissions, Access::kBoth)) {
-      what = "write its front-end's state";
+      what = "write the frontend state";
     } else if (!may(device_.front.directory_permissions, Access::kBoth)) {
-      what = "write to its front-end's directory";
+      what = "write to the frontend directory";
     } else if (!may(device_.back.state_permissions, Access::kRead)) {
-      what = "read its back-end's state";
+      what = "read the backend state";
       end = &device_.back;
     } else {
       return std::nullopt;
@@ -178,7 +180,7 @@ class Rules {
     const Mark& mark = end->permissions_changed ? *end->permissions_changed : device_.made;
     return event(
         Cause::kNoPermission, mark,
-        dom(vm_.life.domid) + " may not " + what + ": " + mark.by.name + " gave it no permission");
+        "the guest cannot " + what + ": the permissions set by " + mark.by.name + " deny access");
   }
 
   [[nodiscard]] std::optional<Finding> back_end_closed() const {
@@ -186,9 +188,9 @@ class Rules {
     const bool by_guest = is_closing(device_.front.state) &&
                           device_.front.entered.time_us <= device_.back.entered.time_us;
     if (!is_closed || by_guest) return std::nullopt;
-    return event(
-        Cause::kBackendError, device_.back.entered,
-        "the back-end closed and does not say why: see the log of the kernel that serves it");
+    return event(Cause::kBackendError, device_.back.entered,
+                 "the backend closed without reporting an error. Check the kernel log of the "
+                 "backend domain");
   }
 
   [[nodiscard]] std::optional<Finding> guest_ended() const {
@@ -196,10 +198,10 @@ class Rules {
     if (!life.shut_down || life.shutdown == Shutdown::kNone) return std::nullopt;
     if (device_.ended && device_.ended->time_us < life.shut_down->time_us) return std::nullopt;
     const bool has_crashed = life.shutdown == Shutdown::kCrash;
-    std::string how = has_crashed ? "the guest crashed" : "the guest ended";
+    std::string how = has_crashed ? "the guest crashed" : "the guest shut down";
     if (life.shutdown_reason != "crash") how += " (" + life.shutdown_reason + ")";
     return event(has_crashed ? Cause::kGuestCrashed : Cause::kGuestStopped, *life.shut_down,
-                 how + " before its driver had connected");
+                 how + " before the frontend driver connected");
   }
 
   static bool is_closing(const std::string& state) { return state == "5" || state == "6"; }
@@ -210,9 +212,9 @@ class Rules {
     // Some drivers pass through Closed before they begin.
     const auto& end = vm_.life.shut_down;
     if (end && end->time_us < device_.front.entered.time_us + kSecond) return std::nullopt;
-    return event(
-        Cause::kFrontendStuck, device_.front.entered,
-        "the front-end is " + state_name(state) + ", and a driver begins only from Initialising");
+    return event(Cause::kFrontendStuck, device_.front.entered,
+                 "the frontend is stuck in state " + state_name(state) +
+                     "; a driver can only start from Initialising");
   }
 
   [[nodiscard]] Finding somebody_silent() const {
@@ -220,15 +222,15 @@ class Rules {
     const bool guest_is_next = front == "1" || front == "2" || device_.back.state == "4";
     if (!guest_is_next) {
       return silence(Cause::kBackendSilent, device_.front.entered, kBackendLimit,
-                     "the front-end is " + state_name(front) + ", and the back-end did not follow");
+                     "the backend did not respond after the frontend entered " + state_name(front));
     }
     const Mark& since = front == "1" ? device_.back.entered : device_.front.entered;
-    std::string text = front == "1" ? "the guest's driver never answered"
-                                    : "the guest's driver stopped in " + state_name(front);
+    std::string text = front == "1" ? "the frontend driver never responded"
+                                    : "the frontend driver stalled in " + state_name(front);
     if (!vm_.guest_wrote) {
-      text += "; " + dom(vm_.life.domid) + " has written nothing at all, so it may not have booted";
+      text += ". The guest has not written to Xenstore, so it may not have booted";
     } else if (vm_.is_hvm) {
-      text += "; without such a driver it uses the emulated device";
+      text += ". An HVM guest without PV drivers uses the emulated device instead";
     }
     return silence(Cause::kFrontendSilent, since, kGuestLimit, std::move(text));
   }
@@ -245,8 +247,8 @@ std::optional<Finding> script_error(const DeviceRecord& device) {
   const std::string reason(device.key("hotplug-error"));
   const bool has_failed = status != "connected" && !(status.empty() && reason.empty());
   if (!device.hotplug || !has_failed) return std::nullopt;
-  const std::string text =
-      script_of(device) + " failed: " + (reason.empty() ? "it does not say why" : reason);
+  const std::string text = script_of(device) + (reason.empty() ? " failed without an error message"
+                                                               : " failed: " + reason);
   const std::int64_t when = device.hotplug->time_us;
   return Finding{Cause::kHotplugError, device.name(), text, when, when};
 }

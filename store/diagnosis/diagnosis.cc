@@ -73,14 +73,15 @@ std::optional<Finding> toolstack_failure(const Vm& vm, bool has_devices) {
   if (life.domid == 0 || facts.guest_wrote || facts.toolstack.empty()) return std::nullopt;
   const bool is_introduced = life.introduced || (has_devices && !life.has_records);
   if (is_introduced && (has_devices || vm.has_console)) return std::nullopt;
-  const std::string stage = is_introduced ? "before it added devices" : "before the VM could run";
+  const std::string stage = is_introduced ? "before adding devices" : "before starting the guest";
   if (vm.is_removed) {
     return of_vm(Cause::kToolstackGaveUp, vm.removed->time_us,
-                 vm.removed->by.name + " removed the VM " + stage +
-                     ", and says why in its own output or log");
+                 vm.removed->by.name + " destroyed the domain " + stage +
+                     ". Check the toolstack's output or log for the reason");
   }
   return of_vm(Cause::kToolstackDied, facts.toolstack_us,
-               facts.toolstack + " stopped in the middle, " + stage + "; what it had made is left");
+               facts.toolstack + " probably exited or hung " + stage +
+                   "; the domain's nodes were not cleaned up");
 }
 
 /// A connected device that the VM has no more, though it runs on.
@@ -90,7 +91,7 @@ std::optional<Finding> loss_of(const DeviceRecord& device, const Vm& vm) {
   }
   const Mark& lost = *device.lost;
   if (vm.stop_us && *vm.stop_us <= lost.time_us) return std::nullopt;
-  std::string text = "it was connected until " + lost.by.name + " closed it";
+  std::string text = lost.by.name + " closed the device while the VM was running";
   for (const End* const end : {&device.back, &device.front}) {
     if (end->error) text += ": " + end->error_text;
   }
@@ -107,8 +108,8 @@ void blame_dead_toolstack(Finding& finding, const DeviceRecord& device, const Vm
     return;
   }
   finding.cause = Cause::kToolstackDied;
-  finding.text = vm.facts.toolstack +
-                 " stopped in the middle: the VM is gone, and nobody removed " + device.name();
+  finding.text = vm.facts.toolstack + " probably exited or hung: the domain was destroyed, but " +
+                 device.name() + " was not removed";
 }
 
 Device judge(const DeviceRecord& record, const Vm& vm, std::vector<Finding>& findings) {

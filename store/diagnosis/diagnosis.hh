@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "store/diagnosis/life.hh"
+#include "store/history/device_name.hh"
 
 namespace vxs::diagnosis {
 
@@ -35,7 +36,7 @@ enum class Cause : std::uint8_t {
 
 struct Finding {
   Cause cause = Cause::kFrontendSilent;
-  std::string device;        ///< "vif 0"; "": the VM as a whole
+  std::string device;        ///< "vif0"; "": the VM as a whole
   std::string text;          ///< a sentence without a full stop; any bytes
   std::int64_t time_us = 0;  ///< when it had failed; of a silence: when patience ended, or the life
   std::int64_t since_us = 0;  ///< of a silence: when the waiting began
@@ -46,7 +47,7 @@ struct Finding {
 /// The step with which the toolstack takes a device away.
 inline constexpr std::string_view kRemoved = "removed";
 
-/// What a device went through: "front Connected", "hotplug status: error".
+/// What a device went through: "frontend Connected", "hotplug error".
 struct Step {
   Mark mark;
   std::int64_t took_us = 0;  ///< since the step before; 0 for the first
@@ -64,7 +65,7 @@ struct Device {
   Outcome outcome = Outcome::kFailed;
   std::vector<Step> steps;  ///< of the last attempt; those in the middle are missing if very many
   std::optional<std::int64_t> connected_us;  ///< from its first node to both ends Connected
-  [[nodiscard]] std::string name() const { return device_class + ' ' + id; }
+  [[nodiscard]] std::string name() const { return store::device_name(device_class, id); }
 };
 
 struct Diagnosis {

@@ -73,17 +73,18 @@ std::optional<Wanted> parse(std::string_view text) {
   }
   const std::string_view id = text.starts_with("dom") ? text.substr(3) : text;
   const std::string_view number = id.substr(0, id.find('#'));
-  if (const auto domid = whole_number<DomId>(number)) {
+  const auto label = parse_vm_label(text);
+  if (const auto domid = whole_number<DomId>(number); domid && !label) {
     wanted.domid = domid;
     if (number.size() == id.size()) return wanted;
     wanted.incarnation = whole_number<Incarnation>(id.substr(number.size() + 1));
     return wanted.incarnation ? std::optional(wanted) : std::nullopt;
   }
-  const std::size_t slash = text.rfind('/');
-  if (slash != std::string_view::npos) {
-    wanted.domid = whole_number<DomId>(text.substr(slash + 1));
-    if (!wanted.domid) return std::nullopt;
-    text = text.substr(0, slash);
+  if (label) {
+    wanted.domid = label->domid;
+    text = label->name;
+  } else if (text.find('/') != std::string_view::npos) {
+    return std::nullopt;
   }
   // As it is, or as it was printed.
   const bool is_printed = text.starts_with('"') || text.ends_with("…");
@@ -249,6 +250,21 @@ class Finder {
 
 }  // namespace
 
+std::string vm_label(std::string_view name, DomId domid) {
+  return name.empty() ? fmt::format("dom{}", domid) : fmt::format("{} (dom{})", name, domid);
+}
+
+std::optional<NameAndDomid> parse_vm_label(std::string_view text) {
+  const bool has_parentheses = text.ends_with(')');
+  if (has_parentheses) text.remove_suffix(1);
+  const std::string_view separator = has_parentheses ? " (dom" : "/";
+  const std::size_t at = text.rfind(separator);
+  if (at == std::string_view::npos) return std::nullopt;
+  const auto domid = whole_number<DomId>(text.substr(at + separator.size()));
+  if (!domid) return std::nullopt;
+  return NameAndDomid{.name = text.substr(0, at), .domid = *domid};
+}
+
 bool looks_like_uuid(std::string_view text) noexcept {
   constexpr std::string_view kForm = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
   return std::ranges::equal(text, kForm, [](char c, char form) {
@@ -287,8 +303,8 @@ ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now, st
   const auto wanted = parse(text);
   if (!wanted) {
     return bad_request(fmt::format(
-        "\"{}\" is no VM: give a name (web1, web1/7), a domid (7, dom7), one of its lives "
-        "(dom7#161), or who it was at a time (web1@22:35, dom7@22:35)",
+        "invalid VM '{}': expected a name (web1), a domid (7, dom7), both ('web1 (dom7)', web1/7), "
+        "a UUID or a domain instance (dom7#161), optionally followed by @REV (web1@22:35)",
         text));
   }
   if (wanted->is_domid() && wanted->moment.empty()) {
@@ -304,7 +320,8 @@ ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now, st
     if (!commit) return tl::make_unexpected(commit.error());
     const auto life = finder.in(*commit);
     if (!life) return tl::make_unexpected(life.error());
-    if (!*life) return not_found(fmt::format("there was no {}", text));
+    if (!*life)
+      return not_found(fmt::format("cannot find VM '{}': it did not exist at that revision", text));
     return finder.with_end(**life);
   }
   if (!wanted->incarnation) {
@@ -317,7 +334,9 @@ ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now, st
   if (!life) return tl::make_unexpected(life.error());
   if (!*life) {
     return not_found(
-        fmt::format("history knows no VM {}: names are those of /local/domain/N/name", text));
+        fmt::format("cannot find VM '{}' in the history; run 'vxs vms' to list VMs (names come "
+                    "from /local/domain/N/name)",
+                    text));
   }
   return finder.with_end(**life);
 }
@@ -337,8 +356,7 @@ const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {
 }
 
 std::string VmLabels::of(const HistoryCommit& commit, DomId domid) {
-  const std::string& known = name(commit, domid);
-  return known.empty() ? fmt::format("dom{}", domid) : fmt::format("{}/{}", known, domid);
+  return vm_label(name(commit, domid), domid);
 }
 
 std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -32,6 +33,17 @@ struct VmLife {
 [[nodiscard]] ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now,
                                          std::string_view text, bool ever = true);
 
+/// Returns "web1 (dom1)", or "dom1" if `name` is empty. `name` must already be escaped.
+[[nodiscard]] std::string vm_label(std::string_view name, DomId domid);
+
+struct NameAndDomid {
+  std::string_view name;
+  DomId domid = 0;
+};
+/// Splits "web1 (dom1)" or its shorthand "web1/1". Returns nullopt for any other form. The name
+/// points into `text`.
+[[nodiscard]] std::optional<NameAndDomid> parse_vm_label(std::string_view text);
+
 /// Whether `text` has the form of a UUID.
 [[nodiscard]] bool looks_like_uuid(std::string_view text) noexcept;
 
@@ -46,8 +58,8 @@ struct VmLife {
 /// The name of a VM in a tree, as commits show it; "" if it has none.
 [[nodiscard]] std::string vm_name_in(const TreeView& tree, DomId domid);
 
-/// Makes labels that find_vm() understands: "web1/7", or "dom7" if the name is unknown. Caches the
-/// last name of each life, because callers print many.
+/// Makes labels that find_vm() understands: "web1 (dom7)", or "dom7" if the name is unknown. Caches
+/// the last name of each life, because callers print many.
 class VmLabels {
  public:
   explicit VmLabels(const Repository& repository) : repository_(repository) {}

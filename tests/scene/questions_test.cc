@@ -46,8 +46,8 @@ TEST(Questions, WhoChangedTheBridgeOfWeb1) {
 
 TEST(Questions, WhenDidVif0ConnectAndHowLongWasEachStep) {
   const std::string out = ask({"why", "web1", "vif 0"});
-  EXPECT_THAT(out, HasSubstr("vif 0: connected after "));
-  EXPECT_THAT(out, ContainsRegex("[0-9:.]+ +\\+[0-9.]+ m?s .*front Connected"));
+  EXPECT_THAT(out, HasSubstr("vif0: connected after "));
+  EXPECT_THAT(out, ContainsRegex("[0-9:.]+ +\\+[0-9.]+ m?s +frontend +Connected"));
 }
 
 TEST(Questions, WhyDidTheTransactionOfXenopsdFail) {
@@ -95,7 +95,7 @@ TEST(Questions, RestoreADeletedSubtreeWithItsPermissions) {
 TEST(Questions, WhoWritesMost) {
   const auto lines = lines_of(ask({"top"}));
   ASSERT_GT(lines.size(), 2U);
-  EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2/3 +web2:data/load$"));
+  EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2 \\(dom3\\) +web2:data/load$"));
   EXPECT_THAT(lines_of(ask({"top", "--by", "path"})).at(2), HasSubstr("web2:data/load"));
 }
 
@@ -110,22 +110,24 @@ TEST(Questions, WhatWasJustBeforeTheCrashAndWhenWasIt) {
 }
 
 TEST(Questions, WhyDidBridge1NotStart) {
-  EXPECT_THAT(ask({"why", "bridge1"}, 1), ContainsRegex("=> .*vmnet7"));
+  EXPECT_THAT(ask({"why", "bridge1"}, 1),
+              ContainsRegex("^bridge1 \\(dom4\\): vif0 did not connect: .*vmnet7.*\nStarted "));
 }
 
 TEST(Questions, WhyHasSilent1NoNetwork) {
-  EXPECT_THAT(ask({"why", "silent1", "vif"}, 1), ContainsRegex("=> .*never answered"));
+  EXPECT_THAT(ask({"why", "silent1", "vif"}, 1),
+              ContainsRegex("^silent1 .*never responded.*\nStarted "));
 }
 
 TEST(Questions, WhyDidAVmWithAReusedDomidFail) {
-  EXPECT_THAT(ask({"why", "reused1"}, 1), ContainsRegex("=> .*earlier dom"));
+  EXPECT_THAT(ask({"why", "reused1"}, 1), ContainsRegex("^reused1 .*earlier dom.*\nStarted "));
 }
 
 TEST(Questions, WhichNodesOutlivedTheirDomain) {
   const std::string out = ask({"lives", "--left"});
-  EXPECT_THAT(out, ContainsRegex("earlier1/12 .*destroyed, left [0-9]+ nodes"));
+  EXPECT_THAT(out, ContainsRegex("earlier1 \\(dom12\\) .*destroyed, [0-9]+ orphaned nodes"));
   EXPECT_THAT(out, HasSubstr("\n    /local/domain/0/backend/vbd/12 "));
-  EXPECT_THAT(out, Not(HasSubstr("web1/1 ")));
+  EXPECT_THAT(out, Not(HasSubstr("web1 (dom1)")));
   EXPECT_THAT(out, Not(HasSubstr("stopped1")));
 }
 

@@ -1,13 +1,20 @@
 // `vxs why` on the scene: the right cause for each start that failed, and none for the others.
-#include <gtest/gtest.h>
+#include <gmock/gmock.h>
 
 #include <nlohmann/json.hpp>
+#include <sstream>
+#include <string>
 
 #include "tests/scene/recorded.hh"
 #include "tests/scene/starts.hh"
 
 namespace vxs::scene {
 namespace {
+
+using testing::ContainsRegex;
+using testing::HasSubstr;
+using testing::Not;
+using testing::StartsWith;
 
 class Why : public ::testing::Test {
  protected:
@@ -23,16 +30,23 @@ class Why : public ::testing::Test {
     ASSERT_TRUE(json.is_object()) << outcome.out;
     EXPECT_EQ(json["vm"], start.vm);
     EXPECT_EQ(json["connected"], is_healthy);
-    const std::size_t told = text.out.find("=>");
+    const std::string verdict = text.out.substr(0, text.out.find('\n'));
+    EXPECT_THAT(verdict, StartsWith(start.vm + " (dom"));
+    std::istringstream lines(text.out);
+    for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 80U) << line;
+    const std::size_t failed = text.out.find("FAILED");
     if (is_healthy) {
       EXPECT_TRUE(json["cause"].is_null());
-      EXPECT_EQ(told, std::string::npos);
+      EXPECT_THAT(verdict, ContainsRegex("devices connected$| crashed at "));
+      EXPECT_EQ(failed, std::string::npos);
       return;
     }
     EXPECT_EQ(json["cause"]["kind"], start.cause);
     EXPECT_EQ(json["cause"]["device"], start.device);
     EXPECT_NE(json["cause"]["text"].get<std::string>().find(start.text), std::string::npos);
-    EXPECT_EQ(text.out.find("=>", told + 2), std::string::npos) << "one cause only";
+    EXPECT_THAT(verdict, HasSubstr(start.device));
+    EXPECT_NE(failed, std::string::npos);
+    EXPECT_EQ(text.out.rfind("FAILED"), failed) << "one cause only";
   }
 };
 
@@ -47,10 +61,38 @@ TEST_F(Why, NamesNoneForAHealthyStart) {
 TEST_F(Why, ShowsTheStepsOfADeviceThatIsAskedFor) {
   const test::Outcome outcome = scene().vxs({"why", "slow1", "vif 0"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
-  EXPECT_NE(outcome.out.find("front Connected"), std::string::npos) << outcome.out;
-  EXPECT_NE(outcome.out.find("usually "), std::string::npos) << outcome.out;
-  EXPECT_EQ(outcome.out.find("vbd"), std::string::npos) << outcome.out;
+  EXPECT_NE(outcome.out.find("frontend  Connected"), std::string::npos) << outcome.out;
+  EXPECT_NE(outcome.out.find("slow: the median on this host is "), std::string::npos)
+      << outcome.out;
+  EXPECT_EQ(outcome.out.find("xvda"), std::string::npos) << outcome.out;
   EXPECT_EQ(scene().vxs({"why", "slow1", "vif", "7"}).exit_code, 1);
+}
+
+TEST_F(Why, AcceptsXenDeviceNames) {
+  const auto expect_only = [](const char* input, const char* shown, const char* hidden) {
+    const test::Outcome outcome = scene().vxs({"why", "web1 (dom1)", input});
+    EXPECT_EQ(outcome.exit_code, 0) << input << outcome.err;
+    EXPECT_THAT(outcome.out, HasSubstr(shown)) << input;
+    EXPECT_THAT(outcome.out, Not(HasSubstr(hidden))) << input;
+  };
+  for (const char* input : {"vif0", "vif 0", "vif1.0", "eth0", "vif"}) {
+    expect_only(input, "vif0: connected", "xvda");
+  }
+  for (const char* input : {"xvda", "hda", "sda", "d0", "vbd 51712", "vbd"}) {
+    expect_only(input, "xvda: connected", "vif0");
+  }
+}
+
+TEST_F(Why, UnknownDeviceErrorListsDevices) {
+  const test::Outcome outcome = scene().vxs({"why", "web1", "xvdb"});
+  EXPECT_EQ(outcome.exit_code, 1);
+  EXPECT_THAT(outcome.err, HasSubstr("cannot find device 'xvdb': web1 (dom1) has xvda, vif0\n"));
+}
+
+TEST_F(Why, ReportsACrashFirst) {
+  const test::Outcome outcome = scene().vxs({"why", "later1"});
+  EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
+  EXPECT_THAT(outcome.out, ContainsRegex("^later1 \\(dom[0-9]+\\) crashed at "));
 }
 
 }  // namespace

@@ -65,13 +65,13 @@ TEST_F(QuestionsTest, AreAnsweredInATenthOfASecond) {
   ask({"diff", "20", middle, "/tool"}, "");
   ask({"blame", "/local/domain/1"}, "/local/domain/1/name = first");
   ask({"lives", "-n", "10"}, "vm");
-  ask({"lives", "early"}, "early/2");
-  ask({"lives", "--left"}, "left/32000");
+  ask({"lives", "early"}, "early (dom2)");
+  ask({"lives", "--left"}, "left (dom32000)");
   ask({"top"}, "changes");
   ask({"diff", "--starts", "first", "early"}, "");
-  ask({"why", "first"}, "first = dom1");
-  ask({"why", "early"}, "early = dom2");
-  ask({"why", "vm40"}, "vm40 = dom40");
+  ask({"why", "first"}, "first (dom1)");
+  ask({"why", "early"}, "early (dom2)");
+  ask({"why", "vm40"}, "vm40 (dom40)");
 }
 
 }  // namespace

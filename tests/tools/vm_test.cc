@@ -67,12 +67,13 @@ class VxsVmTest : public HistoryFixture {
 TEST_F(VxsVmTest, APathInAVmIsThatOfTheVmThatIsThere) {
   EXPECT_EQ(value("web1:data/x"), "new\n");
   EXPECT_EQ(value("web1/2:data/x"), "new\n");
+  EXPECT_EQ(value("web1 (dom2):data/x"), "new\n");
   EXPECT_EQ(value("dom1:data/x"), "other\n");
   EXPECT_EQ(value("db:data/x"), "other\n");
   EXPECT_EQ(value("web1:data/x", "3"), "old\n") << "then it was dom1";
-  EXPECT_THAT(value("nobody:data/x"), HasSubstr("history knows no VM nobody"));
+  EXPECT_THAT(value("nobody:data/x"), HasSubstr("cannot find VM 'nobody'"));
   EXPECT_EQ(vxs({"path", "web1:name"}).out, "local/domain/~0xx/2/name\n");
-  EXPECT_THAT(vxs({"blame", "web1:data"}).out, HasSubstr("web1/2"));
+  EXPECT_THAT(vxs({"blame", "web1:data"}).out, HasSubstr("web1 (dom2)"));
 }
 
 TEST_F(VxsVmTest, ALifeEndsWhereTheNextOneBegins) {
@@ -81,6 +82,8 @@ TEST_F(VxsVmTest, ALifeEndsWhereTheNextOneBegins) {
   EXPECT_THAT(seqs({"web1@3:data/x"}), ElementsAre(5, 3));
   EXPECT_THAT(seqs({"--domain", "web1"}), ElementsAre(11, 9));
   EXPECT_THAT(seqs({"--domain", "web1/1"}), ElementsAre(3));
+  EXPECT_THAT(seqs({"--domain", "web1 (dom1)"}), ElementsAre(3));
+  EXPECT_THAT(seqs({"--by", "web1 (dom1)"}), ElementsAre(3));
   EXPECT_THAT(seqs({"--domain", "dom1"}), ElementsAre(8, 3));
   EXPECT_THAT(seqs({"--domain", "dom1@6"}), ElementsAre(8));
 }
@@ -115,8 +118,8 @@ TEST_F(VxsVmTest, TopCountsEachLifeOfADomidByItselfAndWithinTheRange) {
   }
   flush();
   const std::string all = vxs({"--json", "top"}).out;
-  EXPECT_THAT(all, HasSubstr(R"("who":"life5/3","changes":50,)"));
-  EXPECT_THAT(all, HasSubstr(R"("who":"life7/3","changes":70,)"));
+  EXPECT_THAT(all, HasSubstr(R"json("who":"life5 (dom3)","changes":50,)json"));
+  EXPECT_THAT(all, HasSubstr(R"json("who":"life7 (dom3)","changes":70,)json"));
   EXPECT_THAT(
       vxs({"top", "--since", std::to_string(before + 10), "--until", std::to_string(before + 40)})
           .out,
@@ -133,8 +136,8 @@ TEST_F(VxsVmTest, AVmWhoseUuidChangedIsOneVmAndIsFoundByEitherUuid) {
   flush();
   const auto expect_found = [&] {
     const std::string listed = vxs({"lives", "moved"}).out;
-    EXPECT_EQ(listed.find("moved/3"), listed.rfind("moved/3")) << listed;
-    EXPECT_THAT(listed, HasSubstr("moved/3"));
+    EXPECT_EQ(listed.find("moved (dom3)"), listed.rfind("moved (dom3)")) << listed;
+    EXPECT_THAT(listed, HasSubstr("moved (dom3)"));
     for (const std::string& uuid : {temporary, final}) {
       EXPECT_EQ(vxs({"lives", uuid}).out, listed);
       EXPECT_THAT(vxs({"why", uuid}).out, HasSubstr("moved"));
@@ -157,7 +160,7 @@ TEST_F(VxsVmTest, NamesThatBeginAlikeAreOfDifferentVms) {
   flush();
   EXPECT_EQ(value(same + "-one:name"), same + "-one\n");
   EXPECT_EQ(value(same + "-two:name"), same + "-two\n");
-  EXPECT_THAT(value(same + "-three:name"), HasSubstr("history knows no VM"));
+  EXPECT_THAT(value(same + "-three:name"), HasSubstr("cannot find VM"));
   scenario.remove("/local/domain/3");  // 14
   flush();
   EXPECT_THAT(value(same + "-one:name"), HasSubstr("was not there"));
@@ -166,12 +169,12 @@ TEST_F(VxsVmTest, NamesThatBeginAlikeAreOfDifferentVms) {
 }
 
 TEST_F(VxsVmTest, WhyKeepsWhatAGuestWritesOnItsLine) {
-  const std::string forged = "9\n=> all is\twell";
+  const std::string forged = "9\nall-is\twell";
   scenario.write("/local/domain/2/device/vif/0/state", forged, 2);
   flush();
   const test::Outcome run = vxs({"why", "web1", "vif"});
-  EXPECT_THAT(run.out, HasSubstr("9\\n=> all is\\twell")) << run.err;
-  EXPECT_THAT(run.out, Not(HasSubstr("\n=> all")));
+  EXPECT_THAT(run.out, HasSubstr("9\\nall-is\\twell")) << run.err;
+  EXPECT_THAT(run.out, Not(HasSubstr("\nall-is")));
 }
 
 TEST_F(VxsVmTest, WhyFindsAVmThatBeganWithinAFold) {
@@ -183,14 +186,14 @@ TEST_F(VxsVmTest, WhyFindsAVmThatBeganWithinAFold) {
   scenario.write("/a", "2", kToolstack);
   flush();
   ASSERT_THAT(log("-1 --format=%B"), HasSubstr("Folded: "));
-  EXPECT_THAT(vxs({"why", "folded"}).out, HasSubstr("folded = dom3")) << vxs({"why", "folded"}).err;
+  EXPECT_THAT(vxs({"why", "folded"}).out, HasSubstr("folded (dom3)")) << vxs({"why", "folded"}).err;
 }
 
 TEST_F(VxsVmTest, WhyIsContentWithADeviceThatIsNotNeeded) {
   scenario.write("/local/domain/2/device/vkbd/0/state", "1");
   flush();
   const test::Outcome run = vxs({"why", "web1", "vkbd"});
-  EXPECT_THAT(run.out, HasSubstr("the guest starts without it")) << run.err;
+  EXPECT_THAT(run.out, HasSubstr("the guest can start without it")) << run.err;
   EXPECT_EQ(run.exit_code, 0);
 }
 
@@ -243,14 +246,15 @@ TEST_F(VxsVmTest, ATerminalGetsLinesThatSayOnlyWhatIsNew) {
   };
   EXPECT_EQ(terminal({"--since", "7"}),
             "2023-11-14\r\n"
-            "22:13:22.750  #11      web1/2                      vif 0 front 4 Connected\r\n"
-            "        .500  #10      vif-bridge     web1/2       add vif 0\r\n"
-            "        .250  #9       web1/2                      create web1:data/x new\r\n"
-            "              #8       db/1                        create db:data/x other\r\n");
+            "22:13:22.750  #11      web1 (dom2)                       vif0 front 4 Connected\r\n"
+            "        .500  #10      vif-bridge       web1 (dom2)      add vif0\r\n"
+            "        .250  #9       web1 (dom2)                       create web1:data/x new\r\n"
+            "              #8       db (dom1)                         create db:data/x other\r\n");
   EXPECT_THAT(terminal({"-n", "1", "--commits"}),
               HasSubstr(log("-1 --format=%h --abbrev=10").substr(0, 10)));
-  EXPECT_THAT(terminal({"/local/domain/1"}), HasSubstr("xl             web1/1       remove\r\n"));
-  EXPECT_THAT(terminal({"--since", "10"}, "60"), HasSubstr("  vif 0 fr…\r\n"));
+  EXPECT_THAT(terminal({"/local/domain/1"}),
+              HasSubstr("xl               web1 (dom1)      remove\r\n"));
+  EXPECT_THAT(terminal({"--since", "10"}, "66"), HasSubstr("  vif0 fro…\r\n"));
   EXPECT_THAT(vxs({"log"}).out, Not(HasSubstr("#11"))) << "programs get whole lines";
 }
 

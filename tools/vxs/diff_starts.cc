@@ -112,15 +112,15 @@ class Start {
     return perms;
   }
 
-  /// "web1/1  all connected after 1.0 s"
+  /// "web1 (dom1) started in 1.0 s"
   [[nodiscard]] std::string summary() const {
     const auto& cause = diagnosis_.cause;
     if (cause) {
-      return fmt::format("{}  {}{}", label_of(life_),
+      return fmt::format("{}: {}{}", label_of(life_),
                          cause->device.empty() ? "" : cause->device + ": ",
                          on_one_line(cause->text));
     }
-    return fmt::format("{}  started in {}", label_of(life_),
+    return fmt::format("{} started in {}", label_of(life_),
                        duration(decided_us() - begin_of(life_)));
   }
 
@@ -243,7 +243,7 @@ int diff_starts(Context& context, const DiffOptions& options) {
     }
   }
   context.out.flush();
-  if (all.empty()) std::cerr << "vxs: both starts wrote the same\n";
+  if (all.empty()) std::cerr << "vxs: no differences between the two starts\n";
   return kExitOk;
 }
 

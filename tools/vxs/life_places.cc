@@ -14,6 +14,7 @@
 #include "store/history/xen_path.hh"
 #include "store/history_reader/line.hh"
 #include "store/history_reader/tree_view.hh"
+#include "store/history_reader/vm.hh"
 #include "store/history_reader/whole_number.hh"
 #include "tools/vxs/life_reader.hh"
 
@@ -41,8 +42,8 @@ ReadResult<std::set<DomId>> domids_in(const reader::TreeView& tree, const std::s
 
 /// The domid that "7", "dom7" and "web1/7" name.
 std::optional<DomId> domid_in(std::string_view vm) {
-  const std::string_view id = vm.starts_with("dom") ? vm.substr(3) : vm;
-  return reader::whole_number<DomId>(id.substr(id.rfind('/') + 1));
+  if (const auto label = reader::parse_vm_label(vm)) return label->domid;
+  return reader::whole_number<DomId>(vm.starts_with("dom") ? vm.substr(3) : vm);
 }
 
 class Finder {

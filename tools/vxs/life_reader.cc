@@ -24,6 +24,7 @@
 #include "store/history_reader/whole_number.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/entry.hh"
+#include "tools/vxs/life_text.hh"
 
 namespace vxs::tools {
 namespace {
@@ -139,7 +140,7 @@ class Reader {
       // What came before a later life is the end of the one looked for.
       query.up_to_seq = place == Place::kBefore ? last.seq : last.first_seq - 1;
     }
-    return reader::not_found(fmt::format("history knows no dom{}", domid_));
+    return reader::not_found(fmt::format("cannot find dom{} in the history", domid_));
   }
 
  private:
@@ -287,9 +288,20 @@ class Reader {
       }
     }
     if (life.changes.empty() && !life.introduced) {
-      return reader::not_found(fmt::format("history knows no dom{}", domid_));
+      return reader::not_found(fmt::format("cannot find dom{} in the history", domid_));
     }
+    label_guest_changes(life);
     return life;
+  }
+
+  /// Replaces the actor "dom5" with "web1 (dom5)" in the VM's own changes.
+  static void label_guest_changes(Life& life) {
+    const std::string unnamed = reader::vm_label("", life.domid);
+    const std::string label = label_of(life);
+    for (NodeChange& change : life.changes) {
+      Mark& mark = change.mark;
+      if (mark.by.domid == life.domid && mark.by.name == unnamed) mark.by.name = label;
+    }
   }
 
   static void note_life(Life& life, const HistoryCommit& commit, std::string_view event,

@@ -7,6 +7,7 @@
 #include "protocol/escape.hh"
 #include "store/history/commit_message.hh"
 #include "store/history_reader/moment.hh"
+#include "store/history_reader/vm.hh"
 
 namespace vxs::tools {
 
@@ -80,8 +81,7 @@ std::optional<std::int64_t> end_of(const Life& life) {
 }
 
 std::string label_of(const Life& life) {
-  const std::string name = store::vm_name(name_of(life));
-  return name.empty() ? fmt::format("dom{}", life.domid) : fmt::format("{}/{}", name, life.domid);
+  return store::reader::vm_label(store::vm_name(name_of(life)), life.domid);
 }
 
 std::string_view outcome_of(const Device& device, const Diagnosis& diagnosis) {
@@ -129,6 +129,7 @@ Json device_json(const Device& device, const Diagnosis& diagnosis) {
   Json json;
   add_bytes(json, "class", device.device_class);
   add_bytes(json, "id", device.id);
+  add_bytes(json, "name", device.name());
   json["outcome"] = outcome_of(device, diagnosis);
   const auto time = [](const diagnosis::Step& step) {
     return Json(store::reader::format_utc_time(step.mark.time_us));

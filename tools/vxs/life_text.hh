@@ -26,7 +26,7 @@ namespace vxs::tools {
 
 /// What the VM was called in this life; "" if it had no name.
 [[nodiscard]] std::string name_of(const diagnosis::Life& life);
-/// "web1/7", "dom7" for one without a name: what find_vm() understands.
+/// "web1 (dom7)", "dom7" for one without a name: what find_vm() understands.
 [[nodiscard]] std::string label_of(const diagnosis::Life& life);
 [[nodiscard]] std::int64_t begin_of(const diagnosis::Life& life);
 /// When the VM was gone; nothing: it is there.

@@ -46,7 +46,10 @@ std::string find_home(xs_handle* store, const std::string& vm) {
       if (link && *link && strcasecmp((**link).c_str(), ("/vm/" + vm).c_str()) == 0) return home;
     }
     const auto name = read_node(store, home + "/name");
-    if (name && *name && (vm == **name || vm == **name + '/' + domid)) return home;
+    if (name && *name &&
+        (vm == **name || vm == **name + '/' + domid ||
+         vm == fmt::format("{} (dom{})", **name, domid)))
+      return home;
   }
   return {};
 }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "store/diagnosis/diagnosis.hh"
+#include "store/history/commit_message.hh"
 #include "store/history/xen_path.hh"
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/main_line.hh"
@@ -35,19 +36,19 @@ std::string end_text(const Life& life, bool is_gone) {
   if (life.shut_down) {
     static const std::map<std::string, std::string, std::less<>> kWords{
         {"crash", "crashed"},   {"watchdog", "crashed (watchdog)"}, {"poweroff", "shut down"},
-        {"reboot", "rebooted"}, {"suspend", "suspended"},           {"soft-reset", "reset"}};
+        {"reboot", "rebooted"}, {"suspend", "suspended"},           {"soft-reset", "soft reset"}};
     const auto word = kWords.find(life.shutdown_reason);
     text = word == kWords.end() ? "shut down: " + on_one_line(life.shutdown_reason) : word->second;
-    return is_gone ? text : text + ", still there";
+    return is_gone ? text : text + " (not destroyed)";
   }
-  if (!is_gone) return life.introduced || !life.has_records ? "" : "never ran";
+  if (!is_gone) return life.introduced || !life.has_records ? "" : "never started";
   const std::string home = fmt::format("{}{}", kHomes, life.domid);
   for (const diagnosis::NodeChange& change : life.changes) {
     if (change.path != home || change.value) continue;
     const std::string& who = change.mark.by.name;
     return "destroyed by " + on_one_line(who.substr(0, who.rfind('[')));
   }
-  return life.released ? "destroyed" : "gone";
+  return life.released ? "destroyed" : "removed";
 }
 
 /// Toolstacks may leave the empty directory in which a back-end had the VM's devices. That is
@@ -184,9 +185,13 @@ class Lives {
   [[nodiscard]] bool is_wanted(const Row& row) const {
     const std::string& vm = options_.vm;
     const std::string domid = std::to_string(row.life.domid);
+    const auto label = reader::parse_vm_label(vm);
+    const bool is_label =
+        label && label->domid == row.life.domid &&
+        (label->name == name_of(row.life) || label->name == store::vm_name(name_of(row.life)));
     return (!options_.left || !row.left.empty()) &&
-           (vm.empty() || by_uuid_ || vm == name_of(row.life) || vm == label_of(row.life) ||
-            vm == domid || vm == "dom" + domid);
+           (vm.empty() || by_uuid_ || vm == name_of(row.life) || is_label || vm == domid ||
+            vm == "dom" + domid);
   }
 
   void print(const Row& row) {
@@ -217,8 +222,8 @@ class Lives {
     const std::string time = to_millisecond(begin);
     if (date_.empty()) {
       Line(context_.out)
-          .write(Colour::kBold, fmt::format("{:<14} {:<8} {:>7}  {:<33}  {}", "VM", "from",
-                                            "lasted", "devices", "end"));
+          .write(Colour::kBold, fmt::format("{:<18} {:<8} {:>8}  {:<24}  {}", "VM", "STARTED",
+                                            "DURATION", "DEVICES", "STATE"));
       context_.out.write("\n");
     }
     constexpr std::size_t kDate = 10;
@@ -232,21 +237,21 @@ class Lives {
       end = row.life.changes.back().mark.time_us;  // nothing says when: another has its domid
     }
     std::string how = end_text(row.life, row.is_gone);
+    if (how.empty()) how = "running";
     if (!row.left.empty()) {
-      how += fmt::format("{}left {} node{}", how.empty() ? "" : ", ", row.left.size(),
-                         row.left.size() == 1 ? "" : "s");
+      how += fmt::format(", {} orphaned node{}", row.left.size(), row.left.size() == 1 ? "" : "s");
     }
     Line line(context_.out);
-    line.write(Colour::kGreen, fmt::format("{:<14} ", label_of(row.life)));
+    line.write(Colour::kGreen, fmt::format("{:<18} ", label_of(row.life)));
     line.write(Colour::kDim, clock_time(begin).substr(0, 8));
-    line.write(Colour::kNone, fmt::format(" {:>7}  ", duration(end - begin)));
+    line.write(Colour::kNone, fmt::format(" {:>8}  ", duration(end - begin)));
     line.write(row.diagnosis.cause ? Colour::kRed : Colour::kNone,
-               fmt::format("{:<{}}", devices_text(row), how.empty() ? 0 : 33));
-    if (!how.empty()) line.write(Colour::kNone, "  " + how);
+               fmt::format("{:<24}", devices_text(row)));
+    line.write(Colour::kNone, "  " + how);
     context_.out.write("\n");
     if (!options_.left) return;
     for (const auto& [path, nodes] : topmost(row.left)) {
-      context_.out.write(fmt::format("    {}  {}\n", path, nodes));
+      context_.out.write(fmt::format("    {}  {} node{}\n", path, nodes, nodes == 1 ? "" : "s"));
     }
   }
 
@@ -275,7 +280,8 @@ int run(Context& context, const LivesOptions& options) {
   if (lives.count() != 0) return kExitOk;
   return report(context,
                 {reader::ReadError::Kind::kNotFound,
-                 options.vm.empty() ? "no VM matches" : "history knows no VM " + options.vm});
+                 options.vm.empty() ? "no matching VMs in the history"
+                                    : "no VM matching '" + options.vm + "' in the history"});
 }
 
 }  // namespace vxs::tools

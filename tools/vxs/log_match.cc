@@ -6,6 +6,7 @@
 #include "protocol/path_glob.hh"
 #include "store/history/xen_path.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/vm.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/life_reader.hh"
 
@@ -37,7 +38,7 @@ reader::ReadResult<LogMatch> LogMatch::make(const reader::Repository& repository
   }
   if (options.by.empty() || is_number(options.by)) return match;
   // "xl" is no VM of the past: who means one says web1/7.
-  const auto vm = find_vm(repository, options.by, options.by.find('/') != std::string::npos);
+  const auto vm = find_vm(repository, options.by, reader::parse_vm_label(options.by).has_value());
   if (vm) {
     match.by_vm_ = *vm;
   } else if (vm.error().kind == reader::ReadError::Kind::kUnreadable) {

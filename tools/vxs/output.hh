@@ -39,6 +39,8 @@ class Output {
   /// Passes all further output through `filter`, in whole lines. Disables colours and truncation at
   /// the terminal's edge, which could hide text from the filter.
   void filter_lines(LineFilter filter);
+  /// True after filter_lines(). Wrapping a line could then hide text from the filter.
+  [[nodiscard]] bool is_filtered() const noexcept { return static_cast<bool>(filter_); }
 
   void write(std::string_view text);
   void write(Colour colour, std::string_view text);

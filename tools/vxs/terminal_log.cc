@@ -11,8 +11,8 @@ namespace {
 
 constexpr std::size_t kDate = 10;          // "2026-12-19"
 constexpr std::size_t kMilliseconds = 23;  // "2026-12-19 22:35:32.237"
-constexpr std::size_t kWho = 14;
-constexpr std::size_t kVm = 12;
+constexpr std::size_t kWho = 16;
+constexpr std::size_t kVm = 16;
 
 }  // namespace
 

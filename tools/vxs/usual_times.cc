@@ -14,14 +14,15 @@ constexpr std::size_t kFewest = 3;
 // More say nothing new.
 constexpr std::size_t kMostTimes = 1000;
 
-/// "front Connected", as store/diagnosis says it; "" for what is no step.
+/// "frontend Connected", as store/diagnosis says it; "" for what is no step.
 std::string step_of(const store::XenPath& path, std::string_view value) {
   const bool is_front = path.side == store::XenPath::Side::kFront;
   if (path.rest == "hotplug-status") {
-    return value == "\"\"" ? std::string() : fmt::format("hotplug status: {}", value);
+    return value == "\"\"" ? std::string() : fmt::format("hotplug {}", value);
   }
   const std::string_view state = store::xenbus_state(value);
-  return state.empty() ? std::string() : fmt::format("{} {}", is_front ? "front" : "back", state);
+  return state.empty() ? std::string()
+                       : fmt::format("{} {}", is_front ? "frontend" : "backend", state);
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "protocol/escape.hh"
+#include "store/history_reader/vm.hh"
 #include "store/history_reader/whole_number.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/daemon_status.hh"
@@ -99,9 +100,7 @@ void add_names(std::vector<Watcher>& watchers, xs_handle* store) {
     const auto [name, is_new] = names.try_emplace(watcher.domid);
     if (is_new) {
       const auto said = read_node(store, fmt::format("/local/domain/{}/name", watcher.domid));
-      if (said && *said) name->second = display_value(**said) + '/';
-      if (name->second.empty()) name->second = "dom";
-      name->second += std::to_string(watcher.domid);
+      name->second = reader::vm_label(said && *said ? display_value(**said) : "", watcher.domid);
     }
     watcher.who = name->second;
   }

@@ -3,8 +3,13 @@
 
 #include <algorithm>
 #include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
 
 #include "store/diagnosis/diagnosis.hh"
+#include "store/history/device_name.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
@@ -21,33 +26,86 @@ using diagnosis::Step;
 
 constexpr std::int64_t kSecondInUs = 1'000'000;
 
-/// "vif 0" for "vif 0", "vif/0", "vif" and "0".
-bool is_meant(const Device& device, const std::string& wanted) {
-  return wanted.empty() || wanted == device.name() || wanted == device.device_class ||
-         wanted == device.id || wanted == device.device_class + '/' + device.id;
+constexpr std::size_t kLineWidth = 80;
+/// Width of a step's indentation, time and delta: "  15:51:30.061   +83 ms  ".
+constexpr std::size_t kStepIndent = 25;
+constexpr std::size_t kSideWidth = 8;    // "frontend"
+constexpr std::size_t kStateWidth = 13;  // "Reconfiguring"
+
+/// Returns the devices that match `input` best, or all devices if `input` is empty.
+std::vector<const Device*> select_devices(const Diagnosis& diagnosis, DomId domid,
+                                          std::string_view input) {
+  std::vector<const Device*> selected;
+  auto best = store::DeviceMatch::kSameDiskNumber;
+  for (const Device& device : diagnosis.devices) {
+    const auto match = input.empty()
+                           ? store::DeviceMatch::kExact
+                           : store::match_device(input, domid, device.device_class, device.id);
+    if (match < best) continue;
+    if (match > best) selected.clear();
+    best = match;
+    selected.push_back(&device);
+  }
+  return selected;
+}
+
+std::string unknown_device_error(const Life& life, const Diagnosis& diagnosis,
+                                 std::string_view input) {
+  std::vector<std::string> names;
+  names.reserve(diagnosis.devices.size());
+  for (const Device& device : diagnosis.devices) names.push_back(on_one_line(device.name()));
+  return fmt::format("cannot find device '{}': {} has {}", input, label_of(life),
+                     names.empty() ? "no devices" : fmt::format("{}", fmt::join(names, ", ")));
+}
+
+/// Returns the length of the first line when `text` is wrapped at `width`. Breaks after a clause
+/// if that fills half of the line, otherwise at a space, and never inside a word.
+std::size_t first_line_length(std::string_view text, std::size_t width) {
+  if (text.size() <= width) return text.size();
+  const std::string_view head = text.substr(0, width + 1);
+  std::size_t clause = 0;
+  for (const std::string_view separator : {": ", ". ", "; "}) {
+    const std::size_t at = head.rfind(separator);
+    if (at != std::string_view::npos) clause = std::max(clause, at + 1);
+  }
+  if (clause > width / 2) return clause;
+  const std::size_t space = head.rfind(' ');
+  return space != std::string_view::npos ? space : std::min(text.find(' '), text.size());
+}
+
+/// Pads or truncates printable `text` to `width` columns.
+std::string fit(const std::string& text, std::size_t width) {
+  if (text.size() <= width) return fmt::format("{:<{}}", text, width);
+  // The only multi-byte characters are the arrow and the ellipsis; do not split them.
+  std::size_t length = width - 1;
+  while (length > 0 && (static_cast<unsigned char>(text[length]) & 0xc0) == 0x80) --length;
+  return fmt::format("{:<{}}", text.substr(0, length) + "…", width);
 }
 
 class Explanation {
  public:
+  /// `devices` are the ones to report; `is_selection` is true if the user named them.
   Explanation(Context& context, const Life& life, const Diagnosis& diagnosis,
-              const UsualTimes& usual, const std::string& wanted)
-      : out_(context.out), life_(life), diagnosis_(diagnosis), usual_(usual), wanted_(wanted) {}
+              const UsualTimes& usual, std::vector<const Device*> devices, bool is_selection)
+      : out_(context.out),
+        life_(life),
+        diagnosis_(diagnosis),
+        usual_(usual),
+        devices_(std::move(devices)),
+        is_selection_(is_selection) {}
 
-  /// False if a device that was asked for is missing: not if it was removed, or is not needed.
+  /// False if a selected device failed. Removed and optional devices are not failures.
   [[nodiscard]] bool is_connected() const {
-    if (wanted_.empty()) return !diagnosis_.cause;
-    return std::ranges::none_of(diagnosis_.devices, [&](const Device& device) {
-      return is_meant(device, wanted_) && device.outcome == Device::Outcome::kFailed;
-    });
+    if (!is_selection_) return !diagnosis_.cause;
+    return std::ranges::none_of(
+        devices_, [](const Device* device) { return device->outcome == Device::Outcome::kFailed; });
   }
 
   void write_text() const {
-    write_head();
-    for (const Device& device : diagnosis_.devices) {
-      if (is_meant(device, wanted_)) write_device(device);
-    }
-    if (diagnosis_.devices.empty() && !diagnosis_.cause) out_.write("it has no devices\n");
-    if (diagnosis_.cause && !is_told()) write_cause("");
+    write_verdict();
+    write_times();
+    if (!devices_.empty()) out_.write("\n");
+    for (const Device* device : devices_) write_device(*device);
   }
 
   [[nodiscard]] Json json() const {
@@ -55,22 +113,14 @@ class Explanation {
     json["connected"] = is_connected();
     json["cause"] = cause_json(diagnosis_);
     json["devices"] = Json::array();
-    for (const Device& device : diagnosis_.devices) {
-      if (is_meant(device, wanted_)) json["devices"].push_back(with_steps(device));
-    }
+    for (const Device* device : devices_) json["devices"].push_back(with_steps(*device));
     return json;
   }
 
  private:
-  /// Whether the cause stands with one of the devices that were asked for.
-  [[nodiscard]] bool is_told() const {
-    return std::ranges::any_of(diagnosis_.devices, [&](const Device& device) {
-      return is_cause(device) && is_meant(device, wanted_);
-    });
-  }
-
   [[nodiscard]] bool is_cause(const Device& device) const {
-    return diagnosis_.cause && diagnosis_.cause->device == device.name();
+    return device.outcome == Device::Outcome::kFailed && diagnosis_.cause &&
+           diagnosis_.cause->device == device.name();
   }
 
   [[nodiscard]] Json with_steps(const Device& device) const {
@@ -88,80 +138,129 @@ class Explanation {
     return json;
   }
 
-  void write_head() const {
-    const std::string name = name_of(life_);
-    const std::string id = fmt::format("dom{}", life_.domid);
-    out_.write(Colour::kBold, name.empty() ? id : display_value(name) + " = " + id);
-    out_.write(", " + to_millisecond(begin_of(life_)));
-    const auto end = end_of(life_);
-    out_.write(end ? " to " + clock_time(*end) : " until now");
-    if (life_.shut_down) out_.write(", shutdown: " + on_one_line(life_.shutdown_reason));
-    out_.write("\n");
+  /// Writes a paragraph wrapped at the line width. The first line is indented by `indent` columns
+  /// and the following lines by two more.
+  void write_wrapped(Colour colour, std::string_view paragraph, std::size_t indent = 0) const {
+    const std::size_t width = std::min(out_.width() == 0 ? kLineWidth : out_.width(), kLineWidth);
+    const std::string escaped = printable(on_one_line(paragraph));
+    std::size_t margin = indent;
+    for (std::string_view rest = escaped; !rest.empty(); margin = indent + 2) {
+      const std::size_t length = out_.is_filtered() || width <= margin
+                                     ? rest.size()
+                                     : first_line_length(rest, width - margin);
+      out_.write(std::string(margin, ' '));
+      out_.write(colour, rest.substr(0, length));
+      out_.write("\n");
+      rest.remove_prefix(std::min(length + 1, rest.size()));
+    }
+  }
+
+  [[nodiscard]] std::string failure_text(const diagnosis::Finding& cause) const {
+    const std::string vm = label_of(life_);
+    const auto device = std::ranges::find_if(diagnosis_.devices,
+                                             [&](const Device& each) { return is_cause(each); });
+    if (device == diagnosis_.devices.end()) {
+      return fmt::format("{} failed to start: {}", vm, cause.text);
+    }
+    if (cause.patience_us) {
+      return fmt::format("{}: {} has not connected yet: {} (waiting for {}, timeout {})", vm,
+                         cause.device, cause.text, duration(life_.until_us - cause.since_us),
+                         duration(*cause.patience_us - cause.since_us));
+    }
+    return fmt::format("{}: {} {}: {}", vm, cause.device,
+                       device->connected_us ? "failed after connecting" : "did not connect",
+                       cause.text);
+  }
+
+  void write_verdict() const {
+    const std::string vm = label_of(life_);
+    if (diagnosis_.cause) {
+      write_wrapped(Colour::kRed, failure_text(*diagnosis_.cause));
+    } else if (life_.shut_down && life_.shutdown == diagnosis::Shutdown::kCrash) {
+      write_wrapped(Colour::kRed, vm + " crashed at " + to_millisecond(life_.shut_down->time_us));
+    } else if (diagnosis_.devices.empty()) {
+      write_wrapped(Colour::kBold, vm + " has no devices");
+    } else {
+      const bool all = std::ranges::all_of(diagnosis_.devices, [](const Device& device) {
+        return device.outcome == Device::Outcome::kConnected;
+      });
+      write_wrapped(Colour::kGreen,
+                    vm + (all ? ": all devices connected" : ": all required devices connected"));
+    }
+  }
+
+  void write_times() const {
+    std::string text = "Started " + to_millisecond(begin_of(life_));
+    if (const auto end = end_of(life_)) text += ", destroyed " + clock_time(*end);
+    if (life_.shut_down) text += "; shutdown reason: " + life_.shutdown_reason;
+    write_wrapped(Colour::kNone, text);
   }
 
   void write_device(const Device& device) const {
-    const bool is_asked_for = !wanted_.empty() || is_cause(device);
-    out_.write(Colour::kBold, device.name() + ": ");
+    Colour colour = Colour::kNone;
+    std::string status;
     switch (device.outcome) {
       case Device::Outcome::kConnected:
-        out_.write(Colour::kGreen, "connected");
-        out_.write(" after " + duration(device.connected_us.value_or(0)));
+        colour = Colour::kGreen;
+        status = "connected after " + duration(device.connected_us.value_or(0));
         break;
       case Device::Outcome::kRemoved:
-        out_.write("connected, and removed by " + on_one_line(device.steps.back().mark.by.name));
+        status = "connected, then removed by " + device.steps.back().mark.by.name;
         break;
       case Device::Outcome::kNotNeeded:
-        out_.write("not connected, and the guest starts without it");
+        status = "not connected (optional: the guest can start without it)";
         break;
       case Device::Outcome::kFailed:
         if (is_cause(device)) {
-          out_.write(Colour::kRed,
-                     device.connected_us ? "NOT CONNECTED ANY MORE" : "NEVER CONNECTED");
+          colour = Colour::kRed;
+          status = diagnosis_.cause->patience_us ? "waiting" : "FAILED";
         } else {
-          out_.write("did not get that far");
+          status = "not reached";
         }
     }
-    out_.write("\n");
-    if (is_asked_for) write_steps(device);
-    if (is_cause(device)) write_cause("  ");
-  }
-
-  /// The states stand below each other.
-  static std::string aligned(const std::string& what) {
-    constexpr std::string_view kBack = "back ";
-    return what.starts_with(kBack) ? "back  " + what.substr(kBack.size()) : what;
+    write_wrapped(colour, device.name() + ": " + status);
+    if (is_selection_ || is_cause(device)) write_steps(device);
   }
 
   void write_steps(const Device& device) const {
-    for (const Step& step : device.steps) {
-      const auto usual = usual_.of(device.device_class, step.what);
-      const bool is_slow =
-          usual && step.took_us > 3 * *usual && step.took_us > *usual + kSecondInUs / 2;
-      out_.write(fmt::format("  {} {:>10} {} {:<28}  {:<22}  #{}", clock_time(step.mark.time_us),
-                             &step == &device.steps.front() ? "" : '+' + duration(step.took_us),
-                             is_slow ? '!' : ' ', on_one_line(aligned(step.what)),
-                             on_one_line(step.mark.by.name), step.mark.seq));
-      if (is_slow) out_.write(Colour::kYellow, "  usually " + duration(*usual));
-      out_.write("\n");
-    }
-  }
+    if (device.steps.empty()) return;
+    // The actor column takes the width that the longest sequence number leaves.
+    const std::size_t seq_width = fmt::formatted_size("  #{}", device.steps.back().mark.seq);
+    const std::size_t max_actor_width =
+        kLineWidth - kStepIndent - (kSideWidth + 2) - (kStateWidth + 1) - seq_width;
+    const auto actor = [](const Step& step) { return printable(on_one_line(step.mark.by.name)); };
+    std::size_t actor_width = 0;
+    for (const Step& step : device.steps) actor_width = std::max(actor_width, actor(step).size());
+    if (!out_.is_filtered()) actor_width = std::min(actor_width, max_actor_width);
 
-  void write_cause(std::string_view indent) const {
-    const diagnosis::Finding& cause = *diagnosis_.cause;
-    const std::string device = cause.device.empty() || is_told() ? "" : cause.device + ": ";
-    out_.write(Colour::kRed, fmt::format("{}=> {}{}", indent, device, on_one_line(cause.text)));
-    if (cause.patience_us) {
-      out_.write(fmt::format(" (so far: {} of {})", duration(life_.until_us - cause.since_us),
-                             duration(*cause.patience_us - cause.since_us)));
+    for (const Step& step : device.steps) {
+      // A step is "<side> <state>", or the single word "removed".
+      const std::size_t space = step.what.find(' ');
+      const bool has_side = space != std::string::npos;
+      const std::string side = has_side ? step.what.substr(0, space) : "device";
+      const std::string state = has_side ? step.what.substr(space + 1) : step.what;
+      const std::string cell = printable(on_one_line(state));
+      // Error messages and invalid states do not fit the column and get their own line.
+      const bool is_long = cell.size() > kStateWidth;
+      out_.write(fmt::format("  {} {:>8}  {:<{}}  {:<{}} {}  #{}\n", clock_time(step.mark.time_us),
+                             &step == &device.steps.front() ? "" : '+' + duration(step.took_us),
+                             side, kSideWidth, is_long ? "(see below)" : cell, kStateWidth,
+                             fit(actor(step), actor_width), step.mark.seq));
+      if (is_long) write_wrapped(Colour::kRed, state, kStepIndent);
+      const auto median = usual_.of(device.device_class, step.what);
+      if (median && step.took_us > 3 * *median && step.took_us > *median + kSecondInUs / 2) {
+        write_wrapped(Colour::kYellow, "slow: the median on this host is " + duration(*median),
+                      kStepIndent);
+      }
     }
-    out_.write("\n");
   }
 
   Output& out_;
   const Life& life_;
   const Diagnosis& diagnosis_;
   const UsualTimes& usual_;
-  const std::string& wanted_;
+  std::vector<const Device*> devices_;
+  bool is_selection_;
 };
 
 }  // namespace
@@ -174,14 +273,13 @@ int run(Context& context, const WhyOptions& options) {
   if (!life) return report(context, life.error());
   const Diagnosis diagnosis = diagnosis::diagnose(*life);
   const std::string wanted = fmt::format("{}", fmt::join(options.device, " "));
-  const bool is_there = std::ranges::any_of(
-      diagnosis.devices, [&](const Device& device) { return is_meant(device, wanted); });
-  if (!wanted.empty() && !is_there) {
+  std::vector<const Device*> devices = select_devices(diagnosis, life->domid, wanted);
+  if (!wanted.empty() && devices.empty()) {
     return report(context, reader::ReadError{reader::ReadError::Kind::kNotFound,
-                                             options.vm + " has no device " + wanted +
-                                                 ": vxs why " + options.vm + " lists them"});
+                                             unknown_device_error(*life, diagnosis, wanted)});
   }
-  const Explanation explanation(context, *life, diagnosis, *usual, wanted);
+  const Explanation explanation(context, *life, diagnosis, *usual, std::move(devices),
+                                !wanted.empty());
   if (context.json()) {
     context.out.write(json_line(explanation.json()));
   } else {

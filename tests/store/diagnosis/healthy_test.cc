@@ -6,7 +6,7 @@
 namespace vxs::diagnosis {
 namespace {
 
-/// "vif 0 connected, vbd 51712 not needed", and the cause if there is one.
+/// "vif0 connected, xvda not needed", and the cause if there is one.
 std::string outcome(Story& story) {
   const Diagnosis diagnosis = story.diagnose();
   std::string text;
@@ -22,7 +22,7 @@ std::string outcome(Story& story) {
 TEST(HealthyStart, DiskAndNetworkConnect) {
   Story story;
   story.create().add_vbd().connect_vbd().add_vif().connect_vif();
-  EXPECT_EQ(outcome(story), "vbd 51712 connected, vif 0 connected");
+  EXPECT_EQ(outcome(story), "xvda connected, vif0 connected");
 }
 
 TEST(HealthyStart, AGuestThatShutsDownClosesItsDevices) {
@@ -30,34 +30,34 @@ TEST(HealthyStart, AGuestThatShutsDownClosesItsDevices) {
   story.create().add_vif().connect_vif().after(100);
   story.front("5").back("5").front("6").back("6").after(1);
   story.shut_down(Shutdown::kOrderly, "poweroff").destroy();
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, AGuestThatCrashesAfterwardsHadStarted) {
   Story story;
   story.create().add_vif().connect_vif().after(36).shut_down(Shutdown::kCrash, "crash");
   story.after(1).destroy();
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, ADriverThatClosesBeforeItBegins) {  // Windows' do
   Story story;
   story.create().add_vif().back("2").hotplug("connected").after(20);
   story.front("5").back("5").front("6").back("6").front("1").back("2").front("4").back("4");
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, ADeviceThatWasTakenAwayIsNoFailure) {
   Story story;
   story.create().add_vif().connect_vif().after(50).take_away("vif/0", "vif/5/0").after(100);
-  EXPECT_EQ(outcome(story), "vif 0 removed");
+  EXPECT_EQ(outcome(story), "vif0 removed");
 }
 
 TEST(HealthyStart, ADeviceThatWasPluggedAgainCountsAnew) {
   Story story;
   story.create().add_vif().back("2").hotplug("error", "no bridge");
   story.take_away("vif/0", "vif/5/0").after(30).add_vif().connect_vif();
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, HvmGuestsLeaveTheCdToTheEmulationAndNeedNoKeyboard) {
@@ -67,14 +67,14 @@ TEST(HealthyStart, HvmGuestsLeaveTheCdToTheEmulationAndNeedNoKeyboard) {
       .write("/local/domain/5/device/vbd/51728/device-type", "cdrom");
   story.back("2", "qdisk/5/51728").add_device("vkbd", 0, "vkbd").back("2", "vkbd/5/0");
   story.after(400);
-  EXPECT_EQ(outcome(story), "vbd 51712 connected, vbd 51728 not needed, vkbd 0 not needed");
+  EXPECT_EQ(outcome(story), "xvda connected, xvdb not needed, vkbd0 not needed");
 }
 
 TEST(HealthyStart, TheFirstConsoleHasNoHandshake) {
   Story story;
   story.create().write("/local/domain/0/backend/console/5/0/frontend", "/local/domain/5/console");
   story.write("/local/domain/0/backend/console/5/0/state", "1").add_vif().connect_vif();
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, AnErrorThatDidNotMatter) {
@@ -82,7 +82,7 @@ TEST(HealthyStart, AnErrorThatDidNotMatter) {
   story.create().add_vif().back("2").by("dom5", 5);
   story.write("/local/domain/5/error/device/vif/0/error", "2 reading feature-x");
   story.hotplug("connected").front("4").back("4");
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, LeftOversThatTheToolstackReplaced) {
@@ -90,14 +90,14 @@ TEST(HealthyStart, LeftOversThatTheToolstackReplaced) {
   story.create().add_vif().connect_vif().released().next_life();
   story.by(kXl).remove("/local/domain/5").remove("/local/domain/0/backend/vif/5/0");
   story.create().add_vif().connect_vif();
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, AGuestsOwnDirectoriesAreNoDevices) {
   Story story;
   story.create().add_vif().connect_vif().by("dom5", 5);
   story.write("/local/domain/5/device/nonsense/1/state", "1").after(1000);
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, AnotherGuestMayNotSpeakForABackEnd) {
@@ -112,7 +112,7 @@ TEST(HealthyStart, AnotherGuestMayNotSpeakForABackEnd) {
   EXPECT_EQ(story.after(1000).diagnose().devices.at(0).steps.size(), 1U);
   story.by("dom5", 5).write("/local/domain/5/" + forged + "/frontend", front);
   EXPECT_EQ(story.after(1000).diagnose().devices.at(0).steps.size(), 1U) << "nor serve it";
-  EXPECT_EQ(outcome(story), "vkbd 0 not needed");
+  EXPECT_EQ(outcome(story), "vkbd0 not needed");
 }
 
 TEST(HealthyStart, ThePathOfAFrontEndMayBeCut) {  // as folded commits show it
@@ -124,7 +124,7 @@ TEST(HealthyStart, ThePathOfAFrontEndMayBeCut) {  // as folded commits show it
       .write(back + "/frontend", front.substr(0, 30) + "…");
   story.after(1).write(back + "/state", "2").front("4", "vbd/51712");
   story.by("qemu[9]").write(back + "/state", "4").after(1000);
-  EXPECT_EQ(outcome(story), "vbd 51712 connected");
+  EXPECT_EQ(outcome(story), "xvda connected");
 }
 
 TEST(HealthyStart, AHostWithoutXenTellsOfNoIntroduction) {
@@ -132,7 +132,7 @@ TEST(HealthyStart, AHostWithoutXenTellsOfNoIntroduction) {
   story.life.has_records = false;
   story.write("/local/domain/5/name", "web1").add_vif().back("2").hotplug("connected");
   story.by("guest[99]").write("/local/domain/5/device/vif/0/state", "4").back("4").after(100);
-  EXPECT_EQ(outcome(story), "vif 0 connected");
+  EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
 TEST(HealthyStart, AVmWithoutDevices) {
