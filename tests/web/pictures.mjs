@@ -1,7 +1,7 @@
 // Pictures of the page, light and dark: node pictures.mjs REPOSITORY DIR [#/PLACE]
 import { openPage, startBrowser, startServer } from './support.mjs';
 
-const [repository, dir, path = '#/lives?show=failed'] = process.argv.slice(2);
+const [repository, dir, path = '#/timeline?show=failed'] = process.argv.slice(2);
 const server = await startServer(['--repository', repository]);
 server.address = server.address.replace(/host=[^&]*/, 'host=xen1');
 const browser = await startBrowser();

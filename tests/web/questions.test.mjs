@@ -79,40 +79,40 @@ function question(name, path, steps) {
 question('why did bridge1 not start', '', async (hand) => {
   await hand.open(await lineOf('bridge1'));
   await said('aside .cause', 'vmnet7');
-  await said('aside .device[open] .steps', 'hotplug status: error');
+  await said('aside .device[open] .steps', 'hotplug error');
 });
 
 question('why has silent1 no network: seen without a click', '', async () => {
-  await said('.lane.device', 'never answered');
+  await said('.lane.device', 'never responded');
 });
 
-question('why did a VM with a reused domid fail', '#/lives?show=failed', async (hand) => {
+question('why did a VM with a reused domid fail', '#/timeline?show=failed', async (hand) => {
   await hand.open(await lineOf('reused1'));
   await said('aside .cause', 'earlier dom');
 });
 
-question('when did vif 0 of web1 connect, and how long was each step', '', async (hand) => {
+question('when did vif0 of web1 connect, and how long was each step', '', async (hand) => {
   await lineOf('web1');
-  await hand.open(page.locator('.life:has-text("web1")').locator('.lane.device:has-text("vif 0")'));
-  const steps = await said('aside .device[open] .steps', 'front Connected');
-  assert.match(steps, /\d\d:\d\d:\d\d\.\d{3}\s+\+[\d.]+ m?s\s+front Connected/);
+  await hand.open(page.locator('.life:has-text("web1")').locator('.lane.device:has-text("vif0")'));
+  const steps = await said('aside .device[open] .steps', 'frontend Connected');
+  assert.match(steps, /\d\d:\d\d:\d\d\.\d{3}\s+\+[\d.]+ m?s\s+frontend Connected/);
 });
 
 question('what differs between a good and a bad start', '', async (hand) => {
   await hand.open(await lineOf('bridge1'));
-  await hand.open(page.locator('aside summary:has-text("How its start differs")').first());
+  await hand.open(page.locator('aside summary:has-text("Compare with the successful start")').first());
   await said('aside .nodes li', 'vmnet7');
 });
 
 question('what was just before the crash of later1, and when was it', '', async (hand) => {
   await hand.open(await lineOf('later1'));
-  assert.match(await said('aside p', 'Crashed'), /at \d\d:\d\d:\d\d/);
+  assert.match(await said('aside p', 'Crashed'), /Crashed at \d\d:\d\d:\d\d/);
   await said('aside .change', 'shutdown crash');
   await page.locator('aside .change').nth(5).waitFor();
 });
 
 question('which nodes outlived their domain', '', async (hand) => {
-  await hand.open(page.locator('.toolbar a:has-text("Leftovers")').first());
+  await hand.open(page.locator('.toolbar a:has-text("Orphaned nodes")').first());
   await hand.open(await lineOf('earlier1'));
   await said('aside details', '/local/domain/0/backend/vbd/12');
   assert.equal(await page.locator('.lane.vm:has-text("web1")').count(), 0);
@@ -134,7 +134,7 @@ question('why did the transaction of xenopsd fail', '', async (hand) => {
 
 question('what was the tree at a time, and how does a deleted subtree come back', '#/log?by=cleanup', async (hand) => {
   await hand.open(page.locator('.change:has-text("/tool/backup")').first());
-  await hand.open(page.locator('aside a:has-text("The tree before it")').first());
+  await hand.open(page.locator('aside a:has-text("Tree before this change")').first());
   await said('aside code', /vxs restore \/tool\/backup --at \d+/);
   await said('.node', 'monday');
 });
@@ -145,13 +145,13 @@ question('what was the tree at a time that somebody types', '#/log?by=backupd', 
   await hand.type(page.locator('input[name=at]'), `${day}T${time}`);
   await hand.open(page.locator('.filters button'));
   await said('.filters a', 'Now');
-  await hand.open(page.getByLabel('Nodes below tool'));
+  await hand.open(page.getByLabel('Children of tool'));
   await said('.node', 'backup');
 });
 
 question('who writes most', '', async (hand) => {
   await hand.open(page.locator('#views a:has-text("Writers")').first());
-  assert.match(await said('tbody tr', 'web2'), /web2\/3\s+20\d\s+[12]\d/);
+  assert.match(await said('tbody tr', 'web2'), /web2 \(dom3\)\s+20\d\s+[12]\d/);
   assert.match(await page.locator('tbody tr').first().innerText(), /web2/);
 });
 
@@ -160,7 +160,7 @@ question('who took a directory from its guest', '#/log', async (hand) => {
   await hand.choose(page.locator('select[name=op]'), 'perms');
   await page.waitForURL(/op=perms/);
   await page.locator('.change', { hasText: 'create' }).first().waitFor({ state: 'detached' });
-  assert.match(await page.locator('.change').first().innerText(), /tidy\s+(web2\/3\s+)?perms web2:data n0/);
+  assert.match(await page.locator('.change').first().innerText(), /tidy\s+(web2 \(dom3\)\s+)?perms web2:data n0/);
 });
 
 question('what did one command write', '', async (hand) => {
@@ -199,9 +199,17 @@ test('the keyboard alone: a view, a line, its panel, search, and back', () =>
     await page.keyboard.press('Enter');
     await said('aside .cause', 'hung');
     await page.keyboard.press('?');
-    await said('[role=dialog]', 'next and previous line');
+    await said('[role=dialog]', 'Next or previous row');
     await page.keyboard.press('Escape');
     assert.equal(await page.locator('aside').count(), 1, 'the help closes first');
+  }));
+
+test('the title and header name the product, and devices have their Xen names', () =>
+  onPage('#/timeline?vm=web1', async () => {
+    await said('#top h1', 'vxenstored');
+    await said('aside h2', 'web1 (dom1)');
+    await said('aside .device summary', 'xvda');
+    assert.match(await page.title(), /^Timeline – .*vxenstored$/);
   }));
 
 test('a time that is typed is in the zone of the times that are shown', async () => {
@@ -214,7 +222,7 @@ test('a time that is typed is in the zone of the times that are shown', async ()
 });
 
 test('a VM that is not among the lanes is compared with a good one, too', () =>
-  onPage('#/lives?vm=bridge1', () => said('aside summary', 'How its start differs')));
+  onPage('#/timeline?vm=bridge1', () => said('aside summary', 'Compare with the successful start')));
 
 test('the tree scrolls to the node that a link names, also if answers begin late and end later', async () => {
   const low = await openPage(browser, server, { viewport: { width: 1280, height: 300 } });

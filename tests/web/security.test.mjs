@@ -60,7 +60,7 @@ after(async () => {
 const go = (place) => page.goto(`${server.origin}/${place}`);
 
 test('a guest named <img onerror=…> is text in every view', async () => {
-  for (const place of ['#/', '#/lives?vm=dom7', '#/log', '#/log?change=3', '#/tree?path=/local/domain/7/name',
+  for (const place of ['#/', '#/timeline?vm=dom7', '#/log', '#/log?change=3', '#/tree?path=/local/domain/7/name',
     '#/conflicts', '#/writers?by=path', `#/search?q=${encodeURIComponent(hostile)}`]) {
     await go('icon.svg'); // so that the text of the view before is gone
     await go(place);
@@ -81,8 +81,8 @@ test('the VMs of all hosts are a view, in which a hostile name is text', async (
   await other.reload();
   await other.locator('#views a', { hasText: 'Hosts' }).waitFor();
   await other.keyboard.press('6');
-  await other.locator('tr.bad', { hasText: `${hostile} ▲ runs on xen2, too` }).waitFor();
-  await other.locator('tr', { hasText: 'xen3 silent' }).waitFor();
+  await other.locator('tr.bad', { hasText: `${hostile} ▲ also running on xen2` }).waitFor();
+  await other.locator('tr', { hasText: 'xen3 unreachable' }).waitFor();
   assert.equal(await other.locator('img').count(), 0);
   assert.deepEqual(other.faults, []);
   await other.context().close();
@@ -182,7 +182,7 @@ test('without its token the page says what to do', async () => {
   const stranger = await browser.newPage();
   stranger.setDefaultTimeout(patienceMs);
   await stranger.goto(server.origin);
-  await stranger.getByText('Open the whole address').waitFor();
+  await stranger.getByText('Open the full URL').waitFor();
   await stranger.close();
 });
 
@@ -193,7 +193,7 @@ test('when the server ends the page says so, and finds the next one', async () =
   await page.locator('.state.lost').waitFor();
   assert.ok((await page.locator('.change').count()) > 0, 'what was there stays');
   server = await startServer([], daemon.environment, port);
-  await page.getByText('Open the whole address').waitFor(); // it has another token
+  await page.getByText('Open the full URL').waitFor(); // it has another token
   await page.goto(server.address);
   await page.locator('.state.live').waitFor();
 });

@@ -8,7 +8,7 @@ import { go, to, useRoute } from './route.js';
 
 const views = {
   __proto__: null, // an address may name anything
-  lives: 'Lives',
+  timeline: 'Timeline',
   log: 'Log',
   tree: 'Tree',
   conflicts: 'Conflicts',
@@ -18,10 +18,10 @@ const views = {
 };
 const states = {
   wait: ['…', 'Connecting'],
-  live: ['live', 'Changes appear here within a second'],
-  copy: ['recorded', 'This history was named with --repository. What is added to it appears here'],
-  trouble: ['trouble', 'vxs status reports a critical problem. What is shown may be old'],
-  lost: ['no connection', 'Does vxs web still run, and the ssh to it? This page tries again by itself'],
+  live: ['live', 'New changes appear within one second'],
+  copy: ['repository', 'Showing the history given by --repository. New commits appear automatically'],
+  trouble: ['critical', 'vxs status reports a critical problem. The data shown may be out of date'],
+  lost: ['disconnected', 'Reconnecting automatically. Check that vxs web and any SSH tunnel are still running'],
 };
 
 /// The components of the views by their names, or {error}. All but Lives are loaded only once `isWanted`, so that
@@ -30,12 +30,12 @@ function useComponents(isWanted) {
   const [components, setComponents] = useState({});
   useEffect(() => {
     if (!isWanted) return;
-    Promise.all(Object.keys(views).map((key) => import(`./${key}.js`))).then(
+    Promise.all(Object.keys(views).filter((key) => key !== 'timeline').map((key) => import(`./${key}.js`))).then(
       (modules) => setComponents(Object.assign({}, ...modules)),
-      () => setComponents({ error: new Error('The server did not send this view. Load the page again.') }),
+      () => setComponents({ error: new Error('Cannot load this view from the server. Reload the page.') }),
     );
   }, [isWanted]);
-  return { ...components, Lives };
+  return { ...components, Timeline: Lives };
 }
 
 /// The critical problems and warnings of `vxs status`. It is asked once a minute, because a dead daemon sends no change.
@@ -67,26 +67,26 @@ function Top({ view, route, state, conflicts, openHelp }) {
   };
   const named = Object.entries(views).filter(([key]) => key !== 'search' && (key !== 'hosts' || hosts.rows.length > 0));
   return html`<header id="top">
-    <h1>${hostName()}</h1>
+    <h1>vxenstored <small>${hostName()}</small></h1>
     <nav id="views">${named.map(([key, name]) => html`<a key=${key} href=${to(key)}
       aria-current=${view === key ? 'page' : null}>${name}
       ${key === 'conflicts' && conflicts.rows.length > 0 && html` <small>${conflicts.rows.length}</small>`}</a>`)}</nav>
     <form role="search" onSubmit=${submit}><input id="search" name="q" key=${route.fields.q} defaultValue=${route.fields.q ?? ''}
-      placeholder="VM, path, command, value …  ( / )" aria-label="Search" spellcheck=${false} autocomplete="off" /></form>
+      placeholder="Search VMs, paths, commands and values (/)" aria-label="Search" spellcheck=${false} autocomplete="off" /></form>
     <span class=${`state ${state}`} title=${title} role="status">${text}</span>
-    <button class="keys" onClick=${openHelp} title="Keys (?)" aria-label="Keys">?</button>
+    <button class="keys" onClick=${openHelp} title="Keyboard shortcuts (?)" aria-label="Keyboard shortcuts">?</button>
   </header>`;
 }
 
-const Help = ({ close }) => html`<div class="help" role="dialog" aria-label="Keys" onClick=${close}><div>
-  <h2>Keys</h2>
+const Help = ({ close }) => html`<div class="help" role="dialog" aria-label="Keyboard shortcuts" onClick=${close}><div>
+  <h2>Keyboard shortcuts</h2>
   <dl>${help.map(([key, what]) => html`<dt><kbd>${key}</kbd></dt><dd>${what}</dd>`)}</dl>
 </div></div>`;
 
 const Refused = () => html`<main class="refused"><div>
-  <h1>This page needs its token</h1>
-  <p>Open the whole address that <code>vxs web</code> printed, up to its end. It is another one each time
-  <code>vxs web</code> starts.</p>
+  <h1>Access token missing or expired</h1>
+  <p>Open the full URL printed by <code>vxs web</code>, including the token at the end.
+  The token changes each time <code>vxs web</code> starts.</p>
 </div></main>`;
 
 function App() {
@@ -102,10 +102,10 @@ function App() {
   });
   const isDrawn = useIsDrawn();
   useEffect(() => (isDrawn ? follow(setState) : undefined), [isDrawn]);
-  const view = route.view in views ? route.view : 'lives';
-  const components = useComponents(isDrawn || view !== 'lives');
+  const view = route.view in views ? route.view : 'timeline';
+  const components = useComponents(isDrawn || view !== 'timeline');
   useEffect(() => {
-    document.title = `${views[view]} – ${hostName()}`;
+    document.title = [views[view], hostName(), 'vxenstored'].filter(Boolean).join(' – ');
   }, [view]);
   const conflicts = useAnswer(isDrawn || route.view === 'conflicts' ? 'conflicts' : null);
   const troubles = useTroubles(state === 'live' && !isCopy());

@@ -58,7 +58,7 @@ export function Change({ name, close }) {
   const { rows, error, isComplete } = useAnswer('show', { commit: name }, true);
   const [row] = rows;
   if (!row) return html`<${Panel} title=${`Change ${name}`} close=${close}>
-    <${Said} error=${error} isComplete=${isComplete} nothing="This change is not there any more." />
+    <${Said} error=${error} isComplete=${isComplete} nothing="This change is no longer in the history." />
   <//>`;
   const client = fieldsOf(row.peer);
   const starter = fieldsOf(row.started_by);
@@ -66,26 +66,26 @@ export function Change({ name, close }) {
   return html`<${Panel} title=${`${row.who} ${row.vm}`} close=${close}>
     <p class=${row.conflicts_with ? 'cause' : ''}>${row.what}</p>
     <dl>
-      <dt>When</dt><dd>${date(Date.parse(row.time))} ${clock(Date.parse(row.time))}</dd>
-      <dt>Seq</dt><dd>${row.seq}</dd>
+      <dt>Time</dt><dd>${date(Date.parse(row.time))} ${clock(Date.parse(row.time))}</dd>
+      <dt>Sequence number</dt><dd>${row.seq && `#${row.seq}`}</dd>
       ${client.command && html`<dt>Client</dt><dd>
-        ${client.command}, process ${client.pid}
-        ${starter.command && ` started by ${starter.command}`}
-        ${starter.unit && ` in ${starter.unit}`}
-        ${starter.login && ` for ${starter.login}`}
+        ${client.command} (pid ${client.pid})
+        ${starter.command && `, started by ${starter.command}`}
+        ${starter.unit && `, unit ${starter.unit}`}
+        ${starter.login && `, login ${starter.login}`}
       </dd>`}
-      ${row.conflicts_with && html`<dt>Failed</dt><dd>
-        <a href=${to('conflicts', { conflict: row.seq })}>another change came first</a></dd>`}
+      ${row.conflicts_with && html`<dt>Conflict</dt><dd>
+        <a href=${to('conflicts', { conflict: row.seq })}>Transaction failed because of a concurrent change</a></dd>`}
     </dl>
     <p class="links">
-      ${client.pid && html`<a href=${to('log', { by: client.pid })}>All that this process did</a>`}
-      <a href=${to('tree', { at: row.seq - 1, path: row.paths?.[0] })}>The tree before it</a>
+      ${client.pid && html`<a href=${to('log', { by: client.pid })}>All changes by this process</a>`}
+      <a href=${to('tree', { at: row.seq - 1, path: row.paths?.[0] })}>Tree before this change</a>
     </p>
     <ul class="nodes">
       ${changes.slice(0, 300).map((change) => html`<${NodeChange} change=${change} seq=${row.seq} />`)}
       ${(row.requests ?? []).map((request) => html`<li>${request}</li>`)}
     </ul>
-    ${changes.length > 300 && html`<p>and ${changes.length - 300} more nodes: vxs show ${name} has all.</p>`}
+    ${changes.length > 300 && html`<p>${nodes(changes.length - 300)} not shown. Run <code>vxs show ${name}</code> for the full list.</p>`}
   <//>`;
 }
 
@@ -100,5 +100,5 @@ export function Panel({ title, close, children }) {
 /// In the place of an answer that has no rows: why.
 export function Said({ error, isComplete, nothing }) {
   if (error && error.status !== 404) return html`<p class="said error">${error.message}</p>`;
-  return html`<p class="said">${isComplete ? nothing : '…'}</p>`;
+  return html`<p class="said">${isComplete ? nothing : 'Loading…'}</p>`;
 }

@@ -14,7 +14,7 @@ export function takeToken() {
   history.replaceState(null, '', '#/');
   return true;
 }
-export const hostName = () => sessionStorage.getItem('host') || 'Xenstore';
+export const hostName = () => sessionStorage.getItem('host') ?? '';
 /// The history is not that of the server's own daemon.
 export const isCopy = () => Boolean(sessionStorage.getItem('copy'));
 
@@ -180,7 +180,7 @@ export function useAnswer(command, fields = {}, isFixed = false) {
         }
       } catch (caught) {
         if (stop.signal.aborted) return;
-        error = caught instanceof Refused ? caught : new Refused('The server does not answer.', 0);
+        error = caught instanceof Refused ? caught : new Refused('Cannot reach the server. Check that vxs web is running.', 0);
         if (error.status === 0 && !isFirst) return; // what is shown was true, and the frame says the rest
       }
       isFirst = false;

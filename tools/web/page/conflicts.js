@@ -17,14 +17,14 @@ function stepsOf(conflict, changes, others, cause) {
   const isListed = others.some((row) => row.seq === seq);
   const meanwhile = [...(isListed || !cause ? [] : [cause]), ...[...others].reverse()];
   return [
-    { at: mainX, text: `The transaction of ${conflict.who} begins`, seq: conflict.base_seq, isFork: true },
+    { at: mainX, text: `${conflict.who} starts the transaction`, seq: conflict.base_seq, isFork: true },
     { at: branchX, text: `${request} ${path}` },
     ...changes.map((change) => ({
       at: branchX,
       text: `${change.op} ${change.path}${change.new_value ? ` = ${change.new_value}` : ''}`,
     })),
     ...meanwhile.map((row) => ({ at: mainX, text: textOf(row), seq: row.seq, isCause: row.seq === seq })),
-    { at: branchX, text: `EAGAIN: the answer to ${request} ${path} would be another one now`, isEnd: true },
+    { at: branchX, text: `EAGAIN: the result of ${request} ${path} has changed`, isEnd: true },
   ];
 }
 
@@ -61,18 +61,18 @@ function Branches({ conflict }) {
 export function Conflicts({ route, conflicts: { rows, error, isComplete } }) {
   const open = route.fields.conflict;
   return html`<div class="view conflicts">
-    ${rows.length === 0 && html`<${Said} error=${error} isComplete=${isComplete} nothing="No transaction has failed, as far as history goes back." />`}
+    ${rows.length === 0 && html`<${Said} error=${error} isComplete=${isComplete} nothing="No transaction conflicts in the history." />`}
     ${rows.map((row) => {
       const isOpen = open === String(row.seq) || (open === undefined && row === rows[0]);
       return html`<section key=${row.commit} class=${isOpen ? 'open' : ''}>
         <a data-row href=${to('conflicts', { conflict: isOpen ? 0 : row.seq })} aria-expanded=${isOpen}>
           <time>${date(Date.parse(row.time))} ${clock(Date.parse(row.time))}</time>
-          <b>${row.who}</b> failed, because
-          ${row.conflicts_with?.path ? html` <span class="path">${row.conflicts_with.path}</span> changed` : ' another change came first'}
+          <b>${row.who}</b>: transaction failed because
+          ${row.conflicts_with?.path ? html` <span class="path">${row.conflicts_with.path}</span> changed` : ' of a concurrent change'}
         </a>
         ${isOpen && row.conflicts_with && html`<${Branches} conflict=${row} />`}
       </section>`;
     })}
-    ${rows.length > 0 && html`<p class="said">History keeps the last 50 of each domain, and none while a domain floods it.</p>`}
+    ${rows.length > 0 && html`<p class="said">The history keeps the last 50 conflicts of each domain. Conflicts are not recorded while a domain is over its history quota.</p>`}
   </div>`;
 }

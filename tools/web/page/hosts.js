@@ -9,12 +9,12 @@ const moment = (text) => (text ? `${date(Date.parse(text))} ${clock(Date.parse(t
 export function Hosts() {
   const { rows, error, isComplete } = useAnswer('fleet');
   return html`<div class="view hosts">
-    ${(error || rows.length === 0) && html`<${Said} error=${error} isComplete=${isComplete} nothing="No host tells of a VM." />`}
+    ${(error || rows.length === 0) && html`<${Said} error=${error} isComplete=${isComplete} nothing="No host has reported any VMs." />`}
     ${rows.length > 0 && html`<table>
-      <thead><tr><th>VM</th><th>Host</th><th>Domain</th><th>Since</th><th>UUID</th></tr></thead>
+      <thead><tr><th>VM</th><th>Host</th><th>Domain</th><th>Started</th><th>UUID</th></tr></thead>
       <tbody>${rows.map((row) => html`<tr key=${row.host + row.uuid} class=${row['also-on'] ? 'bad' : ''}>
-        <td><b data-row tabindex="0">${row.name}</b>${row['also-on'] && html` <small>▲ runs on ${row['also-on'].join(' and ')}, too</small>`}</td>
-        <td>${row.host}${!row.live && html` <small>silent</small>`}</td>
+        <td><b data-row tabindex="0">${row.name}</b>${row['also-on'] && html` <small>▲ also running on ${row['also-on'].join(' and ')}</small>`}</td>
+        <td>${row.host}${!row.live && html` <small>unreachable</small>`}</td>
         <td>dom${row.domid}</td><td>${moment(row.since)}</td><td><small>${row.uuid}</small></td>
       </tr>`)}</tbody>
     </table>`}

@@ -3,14 +3,14 @@
 import { useEffect } from './preact.js';
 
 export const help = [
-  ['/', 'search'],
-  ['1 … 6', 'Lives, Log, Tree, Conflicts, Writers, Hosts'],
-  ['↓ ↑ or j k', 'next and previous line'],
-  ['Enter', 'open the line'],
-  ['Esc', 'close what is open'],
-  ['+ − 0', 'Lives: less time, more time, the usual range'],
-  ['← →', 'Lives: earlier, later'],
-  ['?', 'this list'],
+  ['/', 'Search'],
+  ['1 … 6', 'Switch view: Timeline, Log, Tree, Conflicts, Writers, Hosts'],
+  ['↓ ↑ or j k', 'Next or previous row'],
+  ['Enter', 'Open the selected row'],
+  ['Esc', 'Close the panel or dialog'],
+  ['+ − 0', 'Timeline: zoom in, zoom out, reset'],
+  ['← →', 'Timeline: pan left or right'],
+  ['?', 'Show keyboard shortcuts'],
 ];
 
 function step(by) {

@@ -3,7 +3,8 @@
 /// The life as other questions name it: dom7#161, or dom7@TIME where no domain was introduced.
 export const keyOf = (life) =>
   life.incarnation === null ? `dom${life.domid}@${life.from}` : `dom${life.domid}#${life.incarnation}`;
-export const labelOf = (life) => life.vm || `dom${life.domid}`;
+/// "web1 (dom1)", or "dom1" if the VM has no name.
+export const labelOf = (life) => (life.vm ? `${life.vm} (dom${life.domid})` : `dom${life.domid}`);
 
 /// {from, to} in ms that shows the newest lives well: all of them, unless a few old ones would make the
 /// others too small to see.

@@ -1,5 +1,5 @@
 // The panel of one VM: why it failed, each step of its devices, and what happened last.
-import { Changes, nodes, Panel, Said } from './changes.js';
+import { Changes, Panel, Said } from './changes.js';
 import { useAnswer } from './client.js';
 import { keyOf, labelOf } from './lanes.js';
 import { html, useState } from './preact.js';
@@ -8,20 +8,20 @@ import { clock, date, duration } from './time.js';
 
 const words = {
   connected: 'connected',
-  failed: 'not connected',
+  failed: 'failed',
   removed: 'removed',
-  'not-needed': 'not connected, and the guest starts without it',
-  'did-not-get-that-far': 'did not get that far',
+  'not-needed': 'not connected (optional: the guest can start without it)',
+  'did-not-get-that-far': 'not reached',
 };
 
 function Cause({ cause }) {
   return html`<p class="cause">
-    ${cause.text}${cause.may_still_come && ' (so far: it may still come)'}
+    ${cause.text}${cause.may_still_come && ' (still waiting: the timeout has not expired)'}
   </p>`;
 }
 
 function Device({ device, cause, isOpen, route }) {
-  const name = `${device.class} ${device.id}`;
+  const { name } = device;
   const isCause = cause?.device === name;
   const after = device.connected_after_us;
   const isSlow = (step) =>
@@ -37,7 +37,7 @@ function Device({ device, cause, isOpen, route }) {
         <time>${clock(Date.parse(step.time))}</time>
         <span class="took">${i > 0 && `+${duration(step.took_us / 1000)}`}</span>
         <a href=${to(route.view, { ...route.fields, change: step.seq })}>${step.what}</a>
-        <small>${step.who}${isSlow(step) && `, usually ${duration(step.usual_us / 1000)}`}</small>
+        <small>${step.who}${isSlow(step) && `, slow: the median on this host is ${duration(step.usual_us / 1000)}`}</small>
       </li>`)}
     </ol>
   </details>`;
@@ -46,7 +46,7 @@ function Device({ device, cause, isOpen, route }) {
 /// How its start differs from the one of a VM that had no trouble.
 function Difference({ good, bad }) {
   const { rows, error, isComplete } = useAnswer('diff', { starts: 1, from: good, to: bad }, true);
-  if (rows.length === 0) return html`<${Said} error=${error} isComplete=${isComplete} nothing="They do not differ." />`;
+  if (rows.length === 0) return html`<${Said} error=${error} isComplete=${isComplete} nothing="No differences." />`;
   return html`<ul class="nodes">
     ${rows.map((row) => html`<li>${row.path}
       <div>
@@ -60,7 +60,7 @@ function Difference({ good, bad }) {
 function Comparison({ good, bad }) {
   const [isOpen, setOpen] = useState(false);
   return html`<details onToggle=${(event) => setOpen(event.target.open)}>
-    <summary>How its start differs from that of ${good.label}</summary>
+    <summary>Compare with the successful start of ${good.label}</summary>
     ${isOpen && html`<${Difference} good=${good.key} bad=${bad} />`}
   </details>`;
 }
@@ -84,33 +84,32 @@ export function Life({ vm, device, route, close, lives, left }) {
   const crash = life?.shutdown === 'crash' ? life.shutdown_time : '';
   const last = useAnswer(life ? 'log' : null, { vm, until: crash, limit: 15 });
   if (!life) return html`<${Panel} title=${vm} close=${close}>
-    <${Said} error=${error} isComplete=${isComplete} nothing="History does not know this VM any more." />
+    <${Said} error=${error} isComplete=${isComplete} nothing="This VM is not in the history." />
   <//>`;
   const from = Date.parse(life.from);
   const end = Date.parse(life.to ?? life.known_until);
   const { cause } = life;
   const good = cause && goodOne(lives, life);
-  return html`<${Panel} title=${`${labelOf(life)} = dom${life.domid}`} close=${close}>
+  return html`<${Panel} title=${labelOf(life)} close=${close}>
     <p>
-      ${date(from)} ${clock(from)}, ${life.to ? `for ${duration(end - from)}` : `running for ${duration(end - from)}`}
-      ${life.shutdown && html`<br />${life.shutdown === 'crash' ? 'Crashed' : `Shutdown: ${life.shutdown}`}
-        at ${clock(Date.parse(life.shutdown_time))}`}
+      Started ${date(from)} ${clock(from)}, ${life.to ? `ran for ${duration(end - from)}` : `running for ${duration(end - from)}`}
+      ${life.shutdown && html`<br />${life.shutdown === 'crash' ? 'Crashed' : `Shut down (${life.shutdown})`} at ${clock(Date.parse(life.shutdown_time))}`}
     </p>
     ${cause && !cause.device && html`<${Cause} cause=${cause} />`}
     ${life.devices.map((each) => html`<${Device}
-      device=${each} cause=${cause} route=${route} isOpen=${device === `${each.class} ${each.id}`} />`)}
-    ${life.devices.length === 0 && html`<p class="said">It has no devices.</p>`}
+      device=${each} cause=${cause} route=${route} isOpen=${device === each.name} />`)}
+    ${life.devices.length === 0 && html`<p class="said">This VM has no devices.</p>`}
     ${good && html`<${Comparison} good=${good} bad=${vm} />`}
     ${left?.length > 0 && html`<details open>
-      <summary>Outlived it: ${nodes(left.length)}</summary>
+      <summary>Orphaned nodes (${left.length})</summary>
       <ul class="nodes">${left.slice(0, 100).map((path) => html`<li>
         <a href=${to('tree', { path })}>${path}</a></li>`)}</ul>
     </details>`}
-    <h3>${crash ? 'The crash, and what was just before' : 'What happened last'}</h3>
+    <h3>${crash ? 'Changes up to the crash' : 'Recent changes'}</h3>
     <${Changes} rows=${last.rows} route=${route} />
     <p class="links">
       <a href=${to('log', { vm })}>All changes</a>
-      <a href=${to('tree', { path: `/local/domain/${life.domid}`, at: life.to && new Date(end - 1).toISOString() })}>Its nodes</a>
+      <a href=${to('tree', { path: `/local/domain/${life.domid}`, at: life.to && new Date(end - 1).toISOString() })}>Browse nodes</a>
     </p>
   <//>`;
 }

@@ -16,11 +16,11 @@ const filters = {
   __proto__: null, // an address may name anything
   '': { name: 'All', has: () => true },
   failed: { name: 'Failed', has: (life) => !life.connected },
-  there: { name: 'There now', has: (life) => life.there },
-  left: { name: 'Leftovers', has: (life) => life.left.length > 0 },
+  existing: { name: 'Existing', has: (life) => life.there },
+  orphans: { name: 'Orphaned nodes', has: (life) => life.left.length > 0 },
 };
 
-const legend = { starting: 'starting', connected: 'connected', failed: 'failed', stopped: 'did not get that far' };
+const legend = { starting: 'starting', connected: 'connected', failed: 'failed', stopped: 'not reached' };
 
 const Bars = ({ bars }) =>
   bars.map((bar) => html`<i class=${`bar ${bar.kind}`} style=${{ left: `${bar.left}%`, width: `${bar.width}%` }} />`);
@@ -31,7 +31,7 @@ function Text({ bars, children }) {
 }
 
 function DeviceLane({ life, device, range, route }) {
-  const name = `${device.class} ${device.id}`;
+  const { name } = device;
   const bars = barsOf(range, life, device);
   const isCause = life.cause?.device === name;
   const hasFailed = device.outcome === 'failed';
@@ -39,7 +39,7 @@ function DeviceLane({ life, device, range, route }) {
   return html`<a
     data-row
     class=${`lane device ${isOpen ? 'open' : ''}`}
-    href=${to('lives', { show: route.fields.show, vm: keyOf(life), device: name })}
+    href=${to('timeline', { show: route.fields.show, vm: keyOf(life), device: name })}
   >
     <span class=${`names ${hasFailed ? 'bad' : ''}`}>${hasFailed && '▲ '}${name}</span>
     <span class="track">
@@ -51,8 +51,8 @@ function DeviceLane({ life, device, range, route }) {
 
 /// How it ended, what it left, and that it writes very often.
 function remarksOf(life, writer) {
-  const left = life.left.length > 0 ? `left ${nodes(life.left.length)}` : '';
-  const noise = writer ? `writes up to ${writer.most_per_second} times a second` : '';
+  const left = life.left.length > 0 ? `${nodes(life.left.length)} orphaned` : '';
+  const noise = writer ? `peak ${writer.most_per_second} writes/s` : '';
   const cause = life.cause && !life.cause.device ? life.cause.text : '';
   return [life.end, cause, left, noise].filter(Boolean).join(', ');
 }
@@ -69,9 +69,9 @@ function LifeLanes({ life, isSeen, top, range, route, writer }) {
     <a
       data-row
       class=${`lane vm ${isOpen ? 'open' : ''}`}
-      href=${to('lives', { show: route.fields.show, vm: key })}
+      href=${to('timeline', { show: route.fields.show, vm: key })}
     >
-      <span class="names" title=${labelOf(life)}><b>${labelOf(life)}</b> <small>dom${life.domid}</small></span>
+      <span class="names" title=${labelOf(life)}><b>${life.vm || labelOf(life)}</b> <small>${life.vm && `(dom${life.domid})`}</small></span>
       <span class="track">
         <${Bars} bars=${bars} />
         ${crash >= range.from && crash <= range.to && html`<i class="crash" style=${{ left: `${place(range, crash)}%` }} />`}
@@ -158,7 +158,7 @@ function Axis({ range, width, conflicts }) {
       if (at < free) return null;
       free = at + 15_000 / width;
       return html`<a key=${row.commit} class="conflict" style=${{ left: `${at}%` }} href=${to('conflicts', { conflict: row.seq })}
-        title=${`${clock(Date.parse(row.time))}: a transaction of ${row.who} failed`}>✕ EAGAIN ${row.who}</a>`;
+        title=${`${clock(Date.parse(row.time))}: transaction conflict (${row.who})`}>✕ EAGAIN ${row.who}</a>`;
     })}
   </div></div>`;
 }
@@ -172,18 +172,18 @@ const Grid = ({ range, width, conflicts }) => html`<div class="grid">
 
 function Toolbar({ lives, hasMore, route, zoom, reset }) {
   return html`<div class="toolbar">
-    <nav aria-label="Which VMs">
+    <nav aria-label="Filter VMs">
       ${Object.entries(filters).map(([key, filter]) => html`<a
-        class=${(route.fields.show ?? '') === key ? 'chosen' : ''} href=${to('lives', { ...route.fields, show: key })}>
+        class=${(route.fields.show ?? '') === key ? 'chosen' : ''} href=${to('timeline', { ...route.fields, show: key })}>
         ${filter.name} <small>${lives.filter(filter.has).length}${hasMore && '+'}</small></a>`)}
     </nav>
     <span class="legend">
       ${Object.entries(legend).map(([kind, text]) => html`<span><i class=${`bar ${kind}`} />${text}</span>`)}
     </span>
     <span class="zoom">
-      <button onClick=${() => zoom(2)} title="Show more time (-)" aria-label="Show more time">−</button>
-      <button onClick=${() => zoom(0.5)} title="Show less time (+)" aria-label="Show less time">+</button>
-      <button onClick=${reset} title="Back to the usual range (0)">Fit</button>
+      <button onClick=${() => zoom(2)} title="Zoom out (-)" aria-label="Zoom out">−</button>
+      <button onClick=${() => zoom(0.5)} title="Zoom in (+)" aria-label="Zoom in">+</button>
+      <button onClick=${reset} title="Reset zoom (0)">Fit</button>
     </span>
   </div>`;
 }
@@ -223,16 +223,16 @@ export function Lives({ route, conflicts }) {
       <${Toolbar} lives=${lives} hasMore=${hasMore || !isComplete} route=${route} zoom=${zoom} reset=${reset} />
       <${Axis} range=${range} width=${width} conflicts=${failures} />
       ${shown.length === 0 && html`<${Said} error=${error} isComplete=${isComplete && !hasMore}
-        nothing=${lives.length === 0 ? 'There was no VM yet. The first one appears here as soon as it is made.' : 'No VM is like that.'} />`}
+        nothing=${lives.length === 0 ? 'No VMs yet. New VMs appear here automatically.' : 'No VMs match this filter.'} />`}
       <div class="lanes" style=${{ height: `${height}px` }}>
         ${shown.length > 0 && html`<${Grid} range=${range} width=${width} conflicts=${failures} />`}
         ${shown.map((life, i) => html`<${LifeLanes}
           key=${keyOf(life)} isSeen=${isSeen(i)} life=${life} top=${tops[i]} range=${range} route=${route}
-          writer=${noisy.get(`${life.vm}/${life.domid}`)} />`)}
+          writer=${noisy.get(labelOf(life))} />`)}
       </div>
     </div>
     ${route.fields.vm && html`<${Life}
       key=${route.fields.vm} vm=${route.fields.vm} device=${route.fields.device} route=${route}
-      close=${to('lives', { show: route.fields.show })} lives=${lives} left=${selected?.left} />`}
+      close=${to('timeline', { show: route.fields.show })} lives=${lives} left=${selected?.left} />`}
   `;
 }

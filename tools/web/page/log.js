@@ -6,9 +6,9 @@ import { go } from './route.js';
 
 const wanted = [
   ['path', 'Path or pattern', '/tool/**'],
-  ['vm', 'About the VM', 'web1'],
-  ['by', 'By', 'xl, 812 or web1'],
-  ['value', 'Value has', 'xenbr7'],
+  ['vm', 'VM', 'web1'],
+  ['by', 'Author', 'xl, 812 or web1'],
+  ['value', 'Value contains', 'xenbr7'],
   ['since', 'Since', '22:35, -5m'],
   ['until', 'Until', '22:40, now'],
 ];
@@ -23,10 +23,10 @@ function Filters({ fields }) {
   return html`<form class="filters" onSubmit=${submit}>
     ${wanted.map(([name, label, example]) => html`<label key=${name}>${label}
       <input name=${name} defaultValue=${fields[name] ?? ''} placeholder=${example} spellcheck=${false} autocomplete="off" /></label>`)}
-    <label>What <select name="op" value=${fields.op ?? ''} onChange=${(event) => event.target.form.requestSubmit()}>
-      ${operations.map((op) => html`<option value=${op}>${op || 'anything'}</option>`)}
+    <label>Operation <select name="op" value=${fields.op ?? ''} onChange=${(event) => event.target.form.requestSubmit()}>
+      ${operations.map((op) => html`<option value=${op}>${op || 'any'}</option>`)}
     </select></label>
-    <button>Show</button>
+    <button>Apply</button>
     ${Object.keys(fields).some((name) => name !== 'change') && html`<a href="#/log">Clear</a>`}
   </form>`;
 }
@@ -37,8 +37,8 @@ export function Log({ route }) {
   const { rows, error, isComplete } = useAnswer('log', { ...fields, limit });
   return html`<div class="view log">
     <${Filters} key=${JSON.stringify(fields)} fields=${fields} />
-    ${rows.length === 0 && html`<${Said} error=${error} isComplete=${isComplete} nothing="No change is like that." />`}
+    ${rows.length === 0 && html`<${Said} error=${error} isComplete=${isComplete} nothing="No changes match these filters." />`}
     <${Changes} rows=${rows} route=${route} />
-    ${isComplete && rows.length === limit && html`<button class="more" onClick=${() => setLimit(3 * limit)}>Older changes</button>`}
+    ${isComplete && rows.length === limit && html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load older changes</button>`}
   </div>`;
 }

@@ -4,7 +4,7 @@ import { useEffect, useState } from './preact.js';
 
 const parse = () => {
   const [view, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
-  return { view: view || 'lives', fields: Object.fromEntries(new URLSearchParams(query)) };
+  return { view: view || 'timeline', fields: Object.fromEntries(new URLSearchParams(query)) };
 };
 
 /// The address of a view. Fields that are empty are left out.

@@ -9,8 +9,8 @@ import { clock, date } from './time.js';
 function Found({ title, question, route }) {
   const { rows, error, isComplete } = useAnswer('log', { ...question, limit: 10 });
   return html`<section>
-    <h2>${title} ${rows.length > 0 && html`<a href=${to('log', question)}>show all</a>`}</h2>
-    ${rows.length === 0 && html`<${Said} error=${error?.status === 400 ? null : error} isComplete=${isComplete} nothing="none" />`}
+    <h2>${title} ${rows.length > 0 && html`<a href=${to('log', question)}>Show all</a>`}</h2>
+    ${rows.length === 0 && html`<${Said} error=${error?.status === 400 ? null : error} isComplete=${isComplete} nothing="No matches." />`}
     <${Changes} rows=${rows} route=${route} />
   </section>`;
 }
@@ -19,30 +19,30 @@ function Found({ title, question, route }) {
 function Vms({ text }) {
   const newest = useAnswer('lives', { limit: 40 });
   const { rows: called, error, isComplete } = useAnswer('lives', { vm: text, limit: 20 });
-  const isCalledSo = (life) => `${life.vm}/${life.domid} dom${life.domid}`.toLowerCase().includes(text.toLowerCase());
+  const isCalledSo = (life) => labelOf(life).toLowerCase().includes(text.toLowerCase());
   const lives = new Map([...newest.rows.filter(isCalledSo), ...called].map((life) => [keyOf(life), life]));
   const found = [...lives.values()];
   return html`<section>
     <h2>VMs</h2>
     ${found.length === 0 && html`<${Said} error=${error} isComplete=${isComplete && newest.isComplete}
-      nothing="none has this whole name, and none of the newest 40 has it in its name" />`}
+      nothing="No matches. Partial names are matched only against the 40 newest VMs." />`}
     ${found.slice(0, 20).map((life) => html`<a key=${keyOf(life)} data-row class=${`found ${life.connected ? '' : 'bad'}`}
-      href=${to('lives', { vm: keyOf(life) })}>
-      <b>${labelOf(life)}</b> <small>dom${life.domid}</small>${' '}
+      href=${to('timeline', { vm: keyOf(life) })}>
+      <b>${labelOf(life)}</b>${' '}
       ${date(Date.parse(life.from))} ${clock(Date.parse(life.from), false)} ${life.end} ${life.cause?.text}</a>`)}
   </section>`;
 }
 
 export function Search({ route }) {
   const text = route.fields.q ?? '';
-  if (text === '') return html`<div class="view search"><p class="said">Type a VM, a path, a command, a process or a value.</p></div>`;
+  if (text === '') return html`<div class="view search"><p class="said">Search for a VM, path, command, process ID or value.</p></div>`;
   const isPath = text.startsWith('/') || text.includes(':');
   return html`<div class="view search">
     ${isPath && html`<${Found} title="Changes at or below this path" question=${{ path: text }} route=${route} />`}
     ${!text.startsWith('/') && html`<${Vms} text=${text} />`}
     ${!isPath && html`<${Found} title="Changes by this VM or command" question=${{ by: text }} route=${route} />`}
     ${!isPath && text.includes('/') && html`<${Found}
-      title="Changes of paths with these names" question=${{ path: `/**/${text}/**` }} route=${route} />`}
-    <${Found} title="Values with this text" question=${{ value: text }} route=${route} />
+      title="Changes to paths containing these components" question=${{ path: `/**/${text}/**` }} route=${route} />`}
+    <${Found} title="Values containing this text" question=${{ value: text }} route=${route} />
   </div>`;
 }

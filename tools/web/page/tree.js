@@ -28,7 +28,7 @@ function Children({ path, at, depth, opened, toggle, selected }) {
   // A part is not shown, because rows that come later would push the selected one out of sight.
   if (rows.length === 0 || !isComplete) {
     return html`<li class="empty" style=${{ paddingLeft: `${depth * 16}px` }}><${Said} error=${error} isComplete=${isComplete}
-      nothing=${error ? `${path} was not there.` : 'no nodes'} /></li>`;
+      nothing=${error ? `${path} does not exist at this revision.` : 'No child nodes.'} /></li>`;
   }
   return rows.map((row) => {
     const isOpen = opened.has(row.path);
@@ -36,7 +36,7 @@ function Children({ path, at, depth, opened, toggle, selected }) {
       <div class=${`node ${row.path === selected ? 'open' : ''}`} style=${{ paddingLeft: `${depth * 16}px` }}
         ref=${row.path === selected ? reveal : null}>
         ${row.children > 0
-          ? html`<button class="twisty" aria-expanded=${isOpen} aria-label=${`Nodes below ${nameOf(row.path)}`}
+          ? html`<button class="twisty" aria-expanded=${isOpen} aria-label=${`Children of ${nameOf(row.path)}`}
               onClick=${() => toggle(row.path)}>${isOpen ? '▾' : '▸'}</button>`
           : html`<span class="twisty" />`}
         <a data-row href=${to('tree', { path: row.path, at })}>
@@ -65,16 +65,16 @@ function Node({ path, at, route }) {
           <dt>Value</dt><dd>${node.value === '' ? html`<i>empty</i>` : html`<q>${node.value}</q>`}</dd>
           <dt>Permissions</dt><dd>${node.permissions}</dd>
         </dl>`
-      : html`<${Said} error=${error} isComplete=${isComplete} nothing=${at ? 'It was not there at this moment.' : 'It is not there now.'} />`}
+      : html`<${Said} error=${error} isComplete=${isComplete} nothing=${at ? 'This node does not exist at this revision.' : 'This node does not exist.'} />`}
     <p class="links">
       ${last?.seq && html`<a class="before" href=${to('tree', { path, at: last.seq - 1 })}>◂ Before the last change</a>`}
-      ${at && html`<a href=${to('tree', { path })}>As it is now</a>`}
+      ${at && html`<a href=${to('tree', { path })}>Current version</a>`}
     </p>
-    ${at && node && last?.seq && html`<p>To bring back what was here then, run on the host
+    ${at && node && last?.seq && html`<p>To preview restoring this subtree, run on the host:${' '}
       <code>vxs restore ${node.path} --at ${last.seq}</code></p>`}
-    <h3>Who changed it, or nodes below it</h3>
+    <h3>Changes to this subtree</h3>
     <${Changes} rows=${changes.rows} route=${route} />
-    ${changes.rows.length === 0 && html`<${Said} error=${changes.error} isComplete=${changes.isComplete} nothing="Nobody, as far as history goes back." />`}
+    ${changes.rows.length === 0 && html`<${Said} error=${changes.error} isComplete=${changes.isComplete} nothing="No changes in the history." />`}
   <//>`;
 }
 
@@ -96,11 +96,11 @@ export function Tree({ route }) {
   return html`
     <div class="view tree">
       <form class="filters" onSubmit=${submit}>
-        <label>The tree at
+        <label>Revision
           <input key=${at} name="at" defaultValue=${at} placeholder="now" spellcheck=${false} autocomplete="off" /></label>
         <button>Show</button>
         ${at && html`<a href=${to('tree', { path })}>Now</a>`}
-        <span class="hint">22:35:10, -5m, 2026-12-19T22:35 or a Seq</span>
+        <span class="hint">A time (22:35:10, -5m, 2026-12-19T22:35), sequence number, commit or pin</span>
       </form>
       <ul><${Children} path="/" at=${at} depth=${0} opened=${opened} toggle=${toggle} selected=${path} /></ul>
     </div>

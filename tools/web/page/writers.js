@@ -4,7 +4,7 @@ import { useAnswer } from './client.js';
 import { html } from './preact.js';
 import { to } from './route.js';
 
-const spans = { '': 'the last 10,000 changes', '-10m': 'the last 10 minutes', '-1h': 'the last hour', '-1d': 'the last day' };
+const spans = { '': 'Last 10,000 changes', '-10m': 'Last 10 minutes', '-1h': 'Last hour', '-1d': 'Last day' };
 
 const Choice = ({ name, choices, route }) => html`<nav>
   ${Object.entries(choices).map(([key, label]) => html`<a class=${(route.fields[name] ?? '') === key ? 'chosen' : ''}
@@ -12,10 +12,10 @@ const Choice = ({ name, choices, route }) => html`<nav>
 </nav>`;
 
 /// A VM that never stops costs its host. A toolstack that writes as much has made a VM.
-const isNoisy = (row) => row.most_per_second >= 10 && /^dom\d+$|\/\d+$/.test(row.who);
-/// "web1/7" and "kernel dom0" are VMs, and "xl[812]" is a process. The daemon is neither.
+const isNoisy = (row) => row.most_per_second >= 10 && /^dom\d+$| \(dom\d+\)$/.test(row.who);
+/// "web1 (dom7)" and "kernel dom0" are VMs, and "xl[812]" is a process. The daemon is neither.
 const changesOf = ({ who, path }) =>
-  to('log', who === 'daemon' ? { path } : { by: /\[(\d+)\]$/.exec(who)?.[1] ?? who.replace(/^kernel /, '') });
+  to('log', who === 'daemon' ? { path } : { by: /\[(\d+)\]$/.exec(who)?.[1] ?? who.replace(/^kernel (?=dom0$)|(?<=^dom0) kernel$/, '') });
 
 export function Writers({ route }) {
   const { since = '', by = '' } = route.fields;
@@ -24,13 +24,13 @@ export function Writers({ route }) {
   const isByPath = by === 'path';
   return html`<div class="view writers">
     <div class="toolbar">
-      <${Choice} name="by" choices=${{ '': 'Who writes', path: 'What is written' }} route=${route} />
+      <${Choice} name="by" choices=${{ '': 'By writer', path: 'By path' }} route=${route} />
       <${Choice} name="since" choices=${spans} route=${route} />
     </div>
-    ${rows.length === 0 && html`<${Said} error=${error} isComplete=${isComplete} nothing="Nobody wrote anything then." />`}
+    ${rows.length === 0 && html`<${Said} error=${error} isComplete=${isComplete} nothing="No changes in this period." />`}
     ${rows.length > 0 && html`<table>
-      <thead><tr><th>${isByPath ? 'Path' : 'Who'}</th><th class="number">Changes</th><th class="number">Peak per second</th>
-        <th>${isByPath ? 'Mostly by' : 'Mostly'}</th></tr></thead>
+      <thead><tr><th>${isByPath ? 'Path' : 'Writer'}</th><th class="number">Changes</th><th class="number">Peak per second</th>
+        <th>${isByPath ? 'Top writer' : 'Top path'}</th></tr></thead>
       <tbody>${rows.map((row) => html`<tr key=${row.who + row.path}>
         <td><a data-row href=${isByPath ? to('tree', { path: row.path }) : changesOf(row)}>${isByPath ? row.path : row.who}</a></td>
         <td class="number"><i class="share" style=${{ width: `${(45 * row.changes) / most}%` }} />${row.changes}</td>
