@@ -120,7 +120,7 @@ TEST(Questions, WhyHasSilent1NoNetwork) {
 }
 
 TEST(Questions, WhyDidAVmWithAReusedDomidFail) {
-  EXPECT_THAT(ask({"why", "reused1"}, 1), ContainsRegex("^reused1 .*earlier dom.*\nStarted "));
+  EXPECT_THAT(ask({"why", "reused1"}, 1), ContainsRegex("^reused1 .*earlier[ \n]+dom.*\nStarted "));
 }
 
 TEST(Questions, WhichNodesOutlivedTheirDomain) {
