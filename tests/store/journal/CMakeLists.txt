@@ -29,6 +29,10 @@ vxs_test(store_journal_memory_test
   SOURCES journal_memory_test.cc
   LINK vxs_journal_test_support)
 
+vxs_test(store_byte_size_test
+  SOURCES ../byte_size_test.cc
+  LINK vxs_journal_test_support)
+
 vxs_test(store_keep_free_test
   SOURCES ../keep_free_test.cc
   LINK vxs_journal_test_support)
