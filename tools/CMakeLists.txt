@@ -44,6 +44,7 @@ vxs_library(vxs_tool
     vxs/since.cc
     vxs/state_place.cc
     vxs/status.cc
+    vxs/status_json.cc
     vxs/survey.cc
     vxs/terminal_log.cc
     vxs/up_to_date.cc

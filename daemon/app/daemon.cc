@@ -57,7 +57,7 @@ std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
     if (!outage) continue;
     text = fmt::format(
         "host-ring: {}\nhost-ring-domid: {}\nhost-ring-time-us: {}\nhost-ring-cause: {}\n",
-        outage->frozen ? "frozen" : "unattached", domid, outage->since_us, outage->cause);
+        outage->frozen ? "disabled" : "unattached", domid, outage->since_us, outage->cause);
     break;
   }
   std::vector<DomId> guests;
@@ -409,17 +409,18 @@ void Daemon::add_control_commands() {
   add_log_commands(
       control, trace_, [this] { observer_.trace_changed(); }, stats_);
   control.add_status([this](std::string& text) {
-    text += fmt::format("version: {}\npid: {}\nboot: {}\nstart: {}\n", kVersion, process_id(),
-                        boot_id(), start_number());
-    text += fmt::format("state-dir: {}\njournal-dir: {}\njournal-budget: {}\ndurability: {}\n",
+    text += fmt::format("version: {}\npid: {}\nboot-id: {}\nrestarts: {}\n", kVersion, process_id(),
+                        boot_id(), start_number() - 1);
+    text += fmt::format("state-dir: {}\njournal-dir: {}\njournal-limit-bytes: {}\ndurability: {}\n",
                         config_.state_dir, config_.journal_dir, config_.journal_budget_bytes,
                         config::durability_word(config_.durability));
     const bool supervised = supervisor_ != nullptr && supervisor_->connected();
+    text += fmt::format("supervisor: {}\n", supervised                 ? "running"
+                                            : config_.keep_connections ? "none"
+                                                                       : "disabled");
+    if (supervised) text += fmt::format("supervisor-pid: {}\n", supervisor_->supervisor_pid());
     text +=
-        fmt::format("supervisor: {}\n", supervised ? std::to_string(supervisor_->supervisor_pid())
-                                        : config_.keep_connections ? "none"
-                                                                   : "not wanted");
-    text += fmt::format("stopped-by-quota: {}\n", named(stopped_by_quota(server_->accounts())));
+        fmt::format("quota-exceeded-domains: {}\n", named(stopped_by_quota(server_->accounts())));
     if (rings_) {
       text += ring_status(*rings_, server_->lifecycle(), domains_);
       text += ring_slot_status(sessions_->area());
@@ -428,28 +429,28 @@ void Daemon::add_control_commands() {
     text += fmt::format("trace: {}\ntrace-lines-lost: {}\n",
                         trace_.is_open() ? trace_.file() : "off", trace_.lost_lines());
     const auto poison = poison_.kept();
-    text += fmt::format("poison-bundles: {}\n", poison.size());
-    if (!poison.empty()) text += fmt::format("poison-newest: {}\n", poison.back());
+    text += fmt::format("poison-requests: {}\n", poison.size());
+    if (!poison.empty()) text += fmt::format("poison-request-file: {}\n", poison.back());
     if (!history_) {
-      text += config_.history ? "history: cannot be written\n" : "history: off\n";
+      text += config_.history ? "history: unavailable\n" : "history: off\n";
       return;
     }
     history_->publish_soon();  // a client that asks for the status may be waiting for history
     const auto stats = history_->stats();
     text += fmt::format(
         "history: {}\nhistory-repository: {}\nhistory-seq: {}\nhistory-lag: {}\n"
-        "history-commits: {}\nhistory-packs: {}\nhistory-beyond-share: {}\n",
-        history_->off()       ? "ended the daemon and is off"
-        : history_->resting() ? "resting"
+        "history-commits: {}\nhistory-packs: {}\nhistory-over-quota-domains: {}\n",
+        history_->off()       ? "crashed"
+        : history_->resting() ? "suspended"
         : history_->failing() ? "failing"
                               : "ok",
         config_.history_dir(), history_->durable_seq(),
         journal().last_seq() - std::min(journal().last_seq(), history_->durable_seq()),
         stats.commits, stats.packs, named(stats.beyond_share));
-    text += fmt::format("history-keeps-free: {}\n",
+    text += fmt::format("history-min-free-bytes: {}\n",
                         config_.keep_free.bytes(directories_.env().space(config_.history_dir())));
     if (stats.to_redact_bytes != 0) {
-      text += fmt::format("history-redacted-bytes: {}\nhistory-to-redact-bytes: {}\n",
+      text += fmt::format("history-redact-written-bytes: {}\nhistory-redact-total-bytes: {}\n",
                           stats.redacted_bytes, stats.to_redact_bytes);
     }
   });

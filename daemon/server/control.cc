@@ -61,7 +61,7 @@ Control::Control(Server& server) {
       text += fmt::format("{}: {}\n", key, value);
     };
     line("seq", server.journal().last_seq());
-    line("safe-seq", server.journal().safe_seq());
+    line("durable-seq", server.journal().safe_seq());
     line("journal", server.journal().failing() ? "failing" : "ok");
     line("journal-bytes", server.journal().bytes());
     line("connections", server.connection_count());
@@ -69,13 +69,13 @@ Control::Control(Server& server) {
     line("transactions", server.branch_count());
     line("nodes", server.head().tree().node_count());
     line("tree-bytes", server.head().tree().bytes());
-    line("pinned-bytes", server.head().pinned_bytes());
+    line("snapshot-bytes", server.head().pinned_bytes());
     line("requests", counters.requests);
     line("commits", counters.commits);
     line("merges", counters.merges);
     line("conflicts", counters.conflicts);
     line("events", server.delivery().events());
-    line("refused-writes", server.log().refused());
+    line("rejected-writes", server.log().refused());
     line("delayed-writes", server.admission().delayed_writes());
     const EventLosses& losses = server.delivery().backpressure().losses();
     line("expired-events", losses.expired);

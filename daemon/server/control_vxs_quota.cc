@@ -32,7 +32,7 @@ std::string pause_words(std::uint8_t reasons) {
 std::string describe(const Account& account) {
   const auto& memory = account.memory();
   std::string text = fmt::format(
-      "domid {}\nlimited {}\npaused{}\ncredits {}\nmemory-parts {} {} {} {}\n",
+      "domid {}\nlimited {}\nthrottled{}\ncredits {}\nmemory-parts {} {} {} {}\n",
       account.owner().domid, account.limited() ? 1 : 0, pause_words(account.blocked()),
       account.credits(), memory.nodes, memory.transactions, memory.watches, memory.queue);
   for (const auto& info : config::quota_infos()) {

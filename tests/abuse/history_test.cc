@@ -174,11 +174,11 @@ TEST_F(History, TransactionsLeftOpenDoNotPinOldTrees) {
         EXPECT_EQ(rm(toolstack(), directory), kOk);
       },
       64 * kMiB);
-  std::printf("  pinned %ld bytes\n", status(dom0(), "pinned-bytes"));
+  std::printf("  pinned %ld bytes\n", status(dom0(), "snapshot-bytes"));
   for (const std::uint32_t tx : open) {
     EXPECT_THAT(commit(bad(), tx), AnyOf(kOk, "!EAGAIN", "!ENOMEM"));
   }
-  EXPECT_EQ(status(dom0(), "pinned-bytes"), 0);
+  EXPECT_EQ(status(dom0(), "snapshot-bytes"), 0);
   ASSERT_EQ(rm(dom0(), "/tree"), kOk);
 }
 
@@ -339,7 +339,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   })) << "what it did until then is made up for: "
       << newest;
   EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<left out>\n");
-  EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-beyond-share: dom2"));
+  EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-over-quota-domains: dom2"));
   const std::string log = daemon().output();
   const std::size_t named = log.find("dom2 wrote more than its share");
   EXPECT_NE(named, std::string::npos);

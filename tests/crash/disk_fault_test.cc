@@ -205,9 +205,9 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtTheVeryFirstStart_TheInitialTreeComesWith
   const std::string log = git(daemon_->history_dir(), "log --reverse --format=%s main").out;
   EXPECT_EQ(log.substr(0, log.find('\n')), "daemon: initial tree") << log;
   // The start before it: else the next one does not know that there was one.
-  const std::string starts = status_value(*client_, "start");
+  const std::string starts = status_value(*client_, "restarts");
   restart();
-  EXPECT_EQ(status_value(*client_, "start"), std::to_string(std::stoi(starts) + 1));
+  EXPECT_EQ(status_value(*client_, "restarts"), std::to_string(std::stoi(starts) + 1));
   EXPECT_EQ(perms("/tool/xenstored"), zstrings({"n0"}));
   expect_acknowledged_is_there();
 }
@@ -262,7 +262,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AHistoryOfAnotherTimeIsLeftAloneAndTheStat
     restart();
     EXPECT_EQ(dump_store(*client_).count("/fault/k20"), acknowledged_.count("/fault/k20"));
     expect_acknowledged_is_there();
-    EXPECT_NE(status_value(*client_, "history"), "cannot be written")
+    EXPECT_NE(status_value(*client_, "history"), "unavailable")
         << "the checkpoint lies on another disk";
     fail_with(DiskFaultKind::kNone);
     expect_writes_resume();
@@ -316,7 +316,7 @@ TEST_P(HistoryFault, HistoryDiskFull_TheStoreGoesOnAndHistoryContinues) {
   mount_->fill();
   ASSERT_TRUE(support::eventually([&] {
     EXPECT_EQ(write_next(), "");
-    return status_value(*client_, "history") == "resting";
+    return status_value(*client_, "history") == "suspended";
   })) << daemon_->output();
   EXPECT_TRUE(said("history rests")) << daemon_->output();
   // More than fits beside what is there.

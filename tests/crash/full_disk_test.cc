@@ -144,7 +144,7 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
   Neighbour neighbour(place_.path() + "/disk/neighbour");
   const auto until = Clock::now() + kPatience;
   const auto alone = slow_write();
-  while (history() != "resting") {
+  while (history() != "suspended") {
     ASSERT_LT(Clock::now(), until) << daemon_->output();
     for (int i = 0; i < 500; ++i) (void)write();
   }
@@ -158,11 +158,11 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
   for (bool rested = false; !rested;) {
     ASSERT_LT(Clock::now(), until) << daemon_->output();
     const std::size_t goes_on = times_said(kGoesOn);
-    rested = history() == "resting";
+    rested = history() == "suspended";
     head = main_head(daemon_->history_dir());
     for (int i = 0; i < 20'000; i += 100) slowest = std::min(slowest, slow_write());
     head_after = main_head(daemon_->history_dir());
-    rested = rested && history() == "resting" && times_said(kGoesOn) == goes_on;
+    rested = rested && history() == "suspended" && times_said(kGoesOn) == goes_on;
   }
   EXPECT_LT(slowest, 10 * alone + 2ms);
   EXPECT_EQ(head_after, head) << "history was written";

@@ -66,7 +66,8 @@ TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
   EXPECT_NE(output.find("with EIO"), std::string::npos) << output;
   // What it was is kept for who looks into it.
   const std::string status = bystander.call(support::kControl, zstrings({"vxs-status"})).payload;
-  EXPECT_NE(status.find("poison-bundles: 1\npoison-newest: " + supervisor.state_dir() + "/poison/"),
+  EXPECT_NE(status.find("poison-requests: 1\npoison-request-file: " + supervisor.state_dir() +
+                        "/poison/"),
             std::string::npos)
       << status;
   for (const auto& entry :
@@ -131,7 +132,7 @@ TEST_F(KeptHistory, ThatCannotGoOnIsOffUntilAnOrderlyStopAndTheDaemonServes) {
   SupervisedDaemon supervisor(options(true));
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kBug).error(), "");
-  EXPECT_TRUE(says(client, "history: ended the daemon and is off\n")) << supervisor.output();
+  EXPECT_TRUE(says(client, "history: crashed\n")) << supervisor.output();
   expect_deaths(supervisor, 3);
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "fine").error(), "");
   const auto status = supervisor.terminate();

@@ -134,7 +134,7 @@ TEST_F(PowerCut, WhatWasAcknowledgedIsThereAfterTheReboot) {
                   "--journal-dir", place + "/journal"},
          .env = {{"LD_PRELOAD", library}, {"OTHER_BOOT", boot}}});
     WireClient later(next.socket_path());
-    ASSERT_EQ(status_value(later, "boot"), "boot-2") << "the library was not loaded";
+    ASSERT_EQ(status_value(later, "boot-id"), "boot-2") << "the library was not loaded";
     EXPECT_EQ(difference(before, dump_store(later)), "");
     EXPECT_EQ(next.terminate(), 0);
     EXPECT_EQ(fsck(place + "/state/history.git"), "");

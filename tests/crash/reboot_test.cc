@@ -64,7 +64,7 @@ class Reboot : public testing::TestWithParam<Kind> {
 
   void catch_up() {
     WireClient client(daemon_.socket_path());
-    ASSERT_EQ(status_value(client, "boot"), boot_id()) << "the library was not loaded";
+    ASSERT_EQ(status_value(client, "boot-id"), boot_id()) << "the library was not loaded";
     ASSERT_TRUE(support::eventually([&] {
       return status_number(client, "history-seq") >= status_number(client, "seq");
     })) << "history stays behind:\n"

@@ -35,14 +35,14 @@ constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentUs;
 /// A healthy host, except for `lines` in the daemon's status.
 Survey host_with(DaemonStatus lines, const std::function<void(Survey&)>& change = {}) {
   // The first occurrence of a key is used.
-  lines.insert(lines.end(), {{"supervisor", "99"},
+  lines.insert(lines.end(), {{"supervisor", "running"},
                              {"host-ring", "ok"},
                              {"journal", "ok"},
                              {"journal-bytes", "100"},
-                             {"journal-budget", "400"},
+                             {"journal-limit-bytes", "400"},
                              {"history", "ok"},
-                             {"history-keeps-free", "100"},
-                             {"history-beyond-share", "none"}});
+                             {"history-min-free-bytes", "100"},
+                             {"history-over-quota-domains", "none"}});
   Survey survey;
   survey.time_us = kNowUs;
   survey.daemon = std::move(lines);
@@ -118,8 +118,8 @@ std::vector<Scenario> scenarios() {
       {"crash", crashed_at(kJustRecentUs), {"daemon-crashed"}},
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
       {"old crash", crashed_at(kTooOldUs)},
-      {"many graceful restarts", host_with({{"start", "50"}})},
-      {"frozen host ring", host_with({{"host-ring", "frozen"}}), {"host-ring-unserved"}},
+      {"many graceful restarts", host_with({{"restarts", "50"}})},
+      {"frozen host ring", host_with({{"host-ring", "disabled"}}), {"host-ring-unserved"}},
       {"unattached host ring", host_with({{"host-ring", "unattached"}}), {"host-ring-unserved"}},
       {"unattached guests", host_with({{"unserved-rings", "2"}}), {"guest-rings-unserved"}},
       {"missed events", missed_at(kJustRecentUs, "dom0"), {"events-missed"}},
@@ -138,27 +138,28 @@ std::vector<Scenario> scenarios() {
       {"journal failing", host_with({{"journal", "failing"}}), {"journal-failing"}},
       {"journal at the threshold", host_with({{"journal-bytes", "300"}})},
       {"journal nearly full", host_with({{"journal-bytes", "301"}}), {"journal-nearly-full"}},
-      {"journal disk at the threshold", host_with({{"journal-budget", "1100"}})},
-      {"journal disk low", host_with({{"journal-budget", "1101"}}), {"journal-disk-low"}},
+      {"journal disk at the threshold", host_with({{"journal-limit-bytes", "1100"}})},
+      {"journal disk low", host_with({{"journal-limit-bytes", "1101"}}), {"journal-disk-low"}},
       {"history off", host_with({{"history", "off"}})},
-      {"history suspended", host_with({{"history", "resting"}}), {"history-not-written"}},
+      {"history suspended", host_with({{"history", "suspended"}}), {"history-not-written"}},
       {"history failing", host_with({{"history", "failing"}}), {"history-not-written"}},
-      {"history crashed",
-       host_with({{"history", "ended the daemon and is off"}}),
-       {"history-not-written"}},
-      {"history disk at the threshold", host_with({{"history-keeps-free", "500"}})},
-      {"history disk low", host_with({{"history-keeps-free", "501"}}), {"history-disk-low"}},
-      {"history quota", host_with({{"history-beyond-share", "dom5"}}), {"history-quota-exceeded"}},
+      {"history unavailable", host_with({{"history", "unavailable"}}), {"history-not-written"}},
+      {"history crashed", host_with({{"history", "crashed"}}), {"history-not-written"}},
+      {"history disk at the threshold", host_with({{"history-min-free-bytes", "500"}})},
+      {"history disk low", host_with({{"history-min-free-bytes", "501"}}), {"history-disk-low"}},
+      {"history quota",
+       host_with({{"history-over-quota-domains", "dom5"}}),
+       {"history-quota-exceeded"}},
       {"no supervisor", host_with({{"supervisor", "none"}}), {"unsupervised"}},
-      {"volatile connections", host_with({{"supervisor", "not wanted"}})},
-      {"poison request", host_with({{"poison-bundles", "1"}}), {"poison-requests"}},
+      {"volatile connections", host_with({{"supervisor", "disabled"}})},
+      {"poison request", host_with({{"poison-requests", "1"}}), {"poison-requests"}},
       {"quota", over_quota_at(kJustRecentUs), {"guest-quota-exceeded"}},
       {"old quota", over_quota_at(kTooOldUs)},
-      {"replication at the threshold", replicating({{"etcd", "ok"}, {"behind", "60.0 s"}})},
+      {"replication at the threshold", replicating({{"etcd", "ok"}, {"lag-seconds", "60.0"}})},
       {"replication lag",
-       replicating({{"etcd", "ok"}, {"behind", "60.1 s"}}),
-       {"replication-behind"}},
-      {"replicator silent", replicating({{"error", "silent"}}), {"replication-behind"}},
+       replicating({{"etcd", "ok"}, {"lag-seconds", "60.1"}}),
+       {"replication-lagging"}},
+      {"replicator silent", replicating({{"error", "silent"}}), {"replication-lagging"}},
       {"no quorum", replicating({{"etcd", "no quorum"}}), {"replication-no-quorum"}},
   };
 }
@@ -187,7 +188,7 @@ TEST(Alerts, EachProblemHasOneAlertOfItsSeverityAndEachAlertHasAProblem) {
   const std::string others = std::regex_replace(rules, problem_rule, "");
   const auto other_alerts = matches(others, std::regex(R"(\balert: *(\S+))"));
   ASSERT_EQ(other_alerts.size(), 1U) << others;
-  EXPECT_EQ(other_alerts[0][1], "XenstoreMetricsOld") << "reports a failure of the monitoring";
+  EXPECT_EQ(other_alerts[0][1], "XenstoreMetricsStale") << "reports a failure of the monitoring";
 }
 
 TEST(Alerts, StatusAndMetricsReportTheSameProblemsInEachScenario) {
@@ -270,7 +271,7 @@ TEST(WatchEventProblems, TheAdviceDependsOnTheWatcher) {
 
   const auto flood = problem(flooded_at(kNowUs));
   EXPECT_FALSE(flood.urgent());
-  EXPECT_THAT(flood.what, testing::ContainsRegex("^Domain 9 flooded dom4 .* 2023-11-1"));
+  EXPECT_THAT(flood.what, testing::ContainsRegex("^dom9 flooded dom4 .* 2023-11-1"));
   EXPECT_THAT(flood.advice, HasSubstr("vxs top"));
 }
 
@@ -302,7 +303,7 @@ TEST(DaemonDown, OnlyAnAbsentDaemonIsToBeStarted) {
     return tools::find_troubles(survey).at(0).advice;
   };
   EXPECT_THAT(advice("no daemon answers at /s: Connection refused"), HasSubstr("systemctl start"));
-  EXPECT_THAT(advice("the daemon at /s did not answer within 5 s"),
+  EXPECT_THAT(advice("the daemon at /s did not reply within 5 s"),
               testing::Not(HasSubstr("systemctl")));
 }
 

@@ -12,7 +12,7 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples:
-          - {labels: '{alertname="XenstoreMetricsOld",instance="b"}', value: 1}
+          - {labels: '{alertname="XenstoreMetricsStale",instance="b"}', value: 1}
 
   - name: the quota alert names the guest
     interval: 1m
@@ -20,11 +20,11 @@ tests:
       - series: 'vxenstored_problem{instance="b",problem="guest-quota-exceeded",domid="5",name="web1",quota="nodes"}'
         values: '1x30'
     alert_rule_test:
-      - alertname: XenstoreGuestStopped
+      - alertname: XenstoreQuotaExceeded
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: info, instance: b, problem: guest-quota-exceeded, domid: 5, name: web1, quota: nodes}
             exp_annotations:
-              summary: VM web1 (domain 5) on b reached its limit of nodes
+              summary: web1 (dom5) on b exceeded its 'nodes' quota
               description: >-
                 Xenstore rejected its requests, and its drivers may fail. `vxs quota 5` shows its usage.

@@ -56,7 +56,7 @@ class DaemonTest : public testing::Test {
   void await_history() const {
     EXPECT_TRUE(support::eventually([&] {
       const auto daemon = nlohmann::json::parse(vxs({"--json", "status"}).out).at("daemon");
-      return daemon.value("history-lag", "") == "0";
+      return daemon.is_object() && daemon.at("history_lag_records") == 0;
     }));
   }
 
@@ -117,7 +117,7 @@ TEST_F(DaemonTest, ADaemonThatHangsOrDiedIsNamedAndTheHistoryIsShown) {
   EXPECT_EQ(hangs.exit_code, 0);
   EXPECT_FALSE(hangs.out.empty());
   EXPECT_THAT(hangs.err, HasSubstr("the last changes may be missing: the daemon at " +
-                                   daemon_->socket_path() + " did not answer within 2 s"));
+                                   daemon_->socket_path() + " did not reply within 2 s"));
   daemon_->kill9();
   const Outcome died = vxs({"log"});
   EXPECT_EQ(died.exit_code, 0);
@@ -133,12 +133,21 @@ TEST_F(DaemonTest, StatusAsksTheDaemon) {
   const Outcome status = vxs({"status", "--all"});
   EXPECT_EQ(status.exit_code, 0) << status.out << status.err;
   for (const char* key :
-       {"journal:", "seq:", "safe-seq:", "connections:", "nodes:", "history-seq:"}) {
+       {"journal:", "seq:", "durable-seq:", "connections:", "nodes:", "history-seq:"}) {
     EXPECT_THAT(status.out, HasSubstr(key));
   }
   EXPECT_THAT(status.out, HasSubstr("! No supervisor is running")) << "none does";
   EXPECT_THAT(vxs({"status"}).out,
-              HasSubstr(fmt::format("pid {}, supervisor none", daemon_->pid())));
+              HasSubstr(fmt::format("pid {}, supervisor none, 0 restarts\n", daemon_->pid())));
+  const auto daemon = nlohmann::json::parse(vxs({"--json", "status"}).out).at("daemon");
+  EXPECT_EQ(daemon.at("pid"), daemon_->pid());
+  for (const char* key : {"restarts", "durable_seq", "snapshot_bytes", "rejected_writes",
+                          "journal_limit_bytes", "poison_requests", "history_min_free_bytes"}) {
+    EXPECT_TRUE(daemon.at(key).is_number()) << key;
+  }
+  EXPECT_TRUE(daemon.at("boot_id").is_string());
+  EXPECT_EQ(daemon.at("quota_exceeded_domains"), nlohmann::json::array());
+  EXPECT_EQ(daemon.at("history_over_quota_domains"), nlohmann::json::array());
   (void)eventually({"log"});
   daemon_->kill9();
   EXPECT_EQ(vxs({"status"}).exit_code, 1) << "there is the history alone";
@@ -240,8 +249,9 @@ TEST_F(DaemonTest, QuotaSaysWhatDomainsUse) {
   const auto json = nlohmann::json::parse(one.out);
   EXPECT_EQ(json["domid"], 7);
   EXPECT_EQ(json["resources"][0]["name"], "nodes");
-  EXPECT_EQ(json["resources"][0]["now"], 1);
+  EXPECT_EQ(json["resources"][0]["used"], 1);
   EXPECT_TRUE(json["resources"][0]["limit"].is_null());
+  EXPECT_TRUE(json["resources"][0].at("last_exceeded_time").is_null());
   EXPECT_THAT(vxs({"quota", "7"}).out, HasSubstr("  nodes                       1          -"));
   EXPECT_EQ(vxs({"quota", "4711"}).exit_code, 1);
   daemon_->kill9();

@@ -103,7 +103,7 @@ class Health : public testing::Test {
   [[nodiscard]] nlohmann::json problem(const std::string& kind) const {
     const Outcome run = vxs({"status", "--json"});
     const auto status = nlohmann::json::parse(run.out);
-    for (const auto& trouble : status.at("troubles")) {
+    for (const auto& trouble : status.at("problems")) {
       if (trouble.at("problem") != kind) continue;
       EXPECT_EQ(run.exit_code, kind == "guest-rings-unserved" ? 0 : 1) << run.out;
       EXPECT_TRUE(trouble.at("time").is_string()) << run.out;
@@ -113,7 +113,7 @@ class Health : public testing::Test {
   }
   [[nodiscard]] std::string what(const std::string& kind) const {
     const auto found = problem(kind);
-    return found.is_null() ? "" : found.at("what").get<std::string>();
+    return found.is_null() ? "" : found.at("message").get<std::string>();
   }
   [[nodiscard]] support::WireClient client() const {
     return support::WireClient(host_->socket_path());
@@ -162,7 +162,7 @@ class Health : public testing::Test {
     const Outcome run = vxs({"status", "--json"});
     EXPECT_EQ(run.exit_code, 0) << run.out << run.err;
     const auto status = nlohmann::json::parse(run.out);
-    for (const auto& trouble : status.at("troubles")) {
+    for (const auto& trouble : status.at("problems")) {
       EXPECT_THAT(trouble.at("problem").get<std::string>(), testing::EndsWith("-disk-low"));
     }
   }
@@ -177,7 +177,8 @@ TEST_F(Health, CrashesAreReportedWithCountSignalAndTime) {
   crash(SIGKILL);
   EXPECT_THAT(what("daemon-crashed"), ContainsRegex("crashed at 2.*SIGKILL"));
   for (int i = 0; i < 4; ++i) crash(SIGSEGV);
-  EXPECT_THAT(what("daemon-crashed"), ContainsRegex("crashed 5 times since 2.*last at 2.*SIGSEGV"));
+  EXPECT_THAT(what("daemon-crashed"),
+              ContainsRegex("crashed 5 times since 2.*most recently at 2.*SIGSEGV"));
   EXPECT_THAT(vxs({"status"}).out, testing::StartsWith("! The daemon crashed 5 times"));
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_crashes_total 5\n"));
 }
@@ -354,7 +355,7 @@ TEST_F(Health, GuestsThatBreakOrIgnoreTheirOwnRingsAreNotAHostProblem) {
   for (int i = 0; i < 30; ++i) deaf.send(request);
   ASSERT_TRUE(eventually([&] {
     const std::string usage = dom0.call(support::kControl, zstrings({"vxs-quota", "4"})).payload;
-    return usage.find("\npaused outstanding") != std::string::npos;
+    return usage.find("\nthrottled outstanding") != std::string::npos;
   }));
   expect_healthy();
 }

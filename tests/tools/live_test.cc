@@ -98,10 +98,11 @@ TEST_F(LiveTest, WatchesSaysWhoWatchesAndWhatTheyGot) {
   const auto watches = SampleTest::objects(vxs({"--json", "watches", "/tool/x"}).out);
   ASSERT_EQ(watches.size(), 200U) << "more than one reply holds";
   EXPECT_EQ(watches[0]["path"], "/tool");
-  EXPECT_EQ(watches[0]["hears"], "changes");
+  EXPECT_EQ(watches[0]["triggers_on"], "change");
   EXPECT_EQ(watches[0]["pid"], getpid());
   EXPECT_EQ(watches[0]["delivered"], 400);
-  EXPECT_EQ(SampleTest::objects(vxs({"--json", "watches", "/"}).out).at(0)["hears"], "removal");
+  EXPECT_EQ(SampleTest::objects(vxs({"--json", "watches", "/"}).out).at(0)["triggers_on"],
+            "removal");
 }
 
 TEST_F(LiveTest, RestoreRefusesWhatOthersHaveChangedSince) {

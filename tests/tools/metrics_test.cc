@@ -43,8 +43,8 @@ tools::Survey full_survey() {
   survey.daemon = tools::DaemonStatus{{"pid", std::to_string(::getpid())},
                                       {"supervisor", "none"},
                                       {"host-ring", "ok"},
-                                      {"history", "ended the daemon and is off"}};
-  survey.replicator = tools::DaemonStatus{{"etcd", "ok"}, {"behind", "0.2 s"}};
+                                      {"history", "crashed"}};
+  survey.replicator = tools::DaemonStatus{{"etcd", "ok"}, {"lag-seconds", "0.2"}};
   survey.location.history_bytes = 1;
   survey.history_space.total = survey.journal_space.total = 1;
   survey.stopped.push_back({.domid = 5,
@@ -67,9 +67,9 @@ TEST(MetricsText, HasAllThatAlertsAndDashboardAsk) {
   const auto names = names_in(support::contents(directory + "alerts.yml") + dashboard);
   EXPECT_GT(names.size(), 10U);
   for (const std::string& name : names) EXPECT_TRUE(said.contains(name)) << name;
-  EXPECT_THAT(text, HasSubstr("vxenstored_history_state{state=\"given-up\"} 1\n"));
+  EXPECT_THAT(text, HasSubstr("vxenstored_history_state{state=\"crashed\"} 1\n"));
   EXPECT_THAT(text, HasSubstr("vxenstored_supervised 0\n"));
-  EXPECT_THAT(text, HasSubstr("vxenstored_domain_stopped_timestamp_seconds{domid=\"5\","
+  EXPECT_THAT(text, HasSubstr("vxenstored_quota_last_exceeded_timestamp_seconds{domid=\"5\","
                               "name=\"a\\\\b\\\" \\\\xff\",quota=\"nodes\"} 1700000000\n"));
 }
 
@@ -155,7 +155,10 @@ TEST_F(MetricsTest, AServerSaysTheSame) {
   const Outcome second = run_vxs({"metrics", "--listen", fmt::format("127.0.0.1:{}", port)});
   EXPECT_EQ(second.exit_code, 3);
   EXPECT_THAT(second.err, HasSubstr("Address already in use"));
-  EXPECT_EQ(run_vxs({"metrics", "--listen", "9817"}).exit_code, 2);
+  // A bare port means 127.0.0.1.
+  EXPECT_THAT(run_vxs({"metrics", "--listen", std::to_string(port)}).err,
+              HasSubstr("Address already in use"));
+  EXPECT_EQ(run_vxs({"metrics", "--listen", "localhost"}).exit_code, 2);
 }
 
 }  // namespace

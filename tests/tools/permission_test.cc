@@ -115,7 +115,7 @@ TEST_F(Unprivileged, AnUnreadableConfigurationIsAPermissionError) {
 TEST_F(Unprivileged, AccessToTheSocketAloneGivesAnIncompleteStatus) {
   set_mode(host_.socket_path(), 0666);
   expect_denied({"status"});
-  EXPECT_THAT(vxs({"status"}).out, Not(HasSubstr("Nothing is wrong")));
+  EXPECT_THAT(vxs({"status"}).out, Not(HasSubstr("No problems found.")));
   const Outcome metrics = vxs({"metrics"});
   EXPECT_THAT(metrics.out, HasSubstr("\nvxenstored_up 1\n"));
   EXPECT_THAT(metrics.out, HasSubstr(kRunAsRoot));

@@ -47,17 +47,17 @@ class VxsRetentionTest : public HistoryFixture {
 TEST_F(VxsRetentionTest, SaysSinceWhenEachPartIsThereAndHowLongItWillBe) {
   write(4000);
   const json all = told();
-  EXPECT_EQ(all["size"], 64U << 20U);
-  const std::string changes = all["changes"]["since"];
-  const std::string minutes = all["minutes"]["since"];
-  const std::string hours = all["hours"]["since"];
+  EXPECT_EQ(all["max_size_bytes"], 64U << 20U);
+  const std::string changes = all["full"]["since"];
+  const std::string minutes = all["rollup_1m"]["since"];
+  const std::string hours = all["rollup_1h"]["since"];
   EXPECT_GT(changes, minutes);
   EXPECT_THAT(hours, testing::StartsWith(kBegin));
-  for (const char* part : {"changes", "minutes", "hours"}) {
+  for (const char* part : {"full", "rollup_1m", "rollup_1h"}) {
     SCOPED_TRACE(part);
-    EXPECT_GT(all[part]["bytes"], 0);
-    EXPECT_GT(all[part]["bytes_a_day"], 0);
-    EXPECT_GT(all[part]["expected_days"], 1);
+    EXPECT_GT(all[part]["size_bytes"], 0);
+    EXPECT_GT(all[part]["growth_bytes_per_day"], 0);
+    EXPECT_GT(all[part]["projected_days"], 1);
   }
   // The oldest epoch begins after the end of one that went.
   std::string epoch = git_ok(
@@ -69,8 +69,8 @@ TEST_F(VxsRetentionTest, SaysSinceWhenEachPartIsThereAndHowLongItWillBe) {
           epoch + " | awk 'NF == 2 { print first; exit } { first = $1 }'");
   EXPECT_EQ(changes.substr(0, 16), oldest.substr(0, 16));
   const std::string text = vxs({"retention"}).out;
-  EXPECT_THAT(text, HasSubstr("each change"));
-  EXPECT_THAT(text, HasSubstr("The history may take 67.1 MB"));
+  EXPECT_THAT(text, HasSubstr("every change"));
+  EXPECT_THAT(text, HasSubstr("The history is limited to 64 MiB"));
 }
 
 TEST_F(VxsRetentionTest, WhatAnEarlierVersionWroteIsAsOldAsIsKnown) {
@@ -81,7 +81,7 @@ TEST_F(VxsRetentionTest, WhatAnEarlierVersionWroteIsAsOldAsIsKnown) {
   const std::string end = git_ok(repository,
                                  "for-each-ref refs/epochs --sort=committerdate --count=1 "
                                  "--format='%(committerdate:iso-strict)'");
-  EXPECT_EQ(std::string(all["changes"]["since"]).substr(0, 16), end.substr(0, 16));
+  EXPECT_EQ(std::string(all["full"]["since"]).substr(0, 16), end.substr(0, 16));
 }
 
 TEST_F(VxsRetentionTest, ACopyDoesNotKnow) {

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <map>
 #include <string>
 #include <thread>
@@ -89,11 +90,12 @@ TEST_F(StatusTest, WithoutADaemonSaysSoAndShowsTheRest) {
   const Outcome run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1) << run.err;
   EXPECT_THAT(unwrapped(run.out), HasSubstr("! no daemon answers at " + socket_path()));
-  EXPECT_THAT(unwrapped(run.out), HasSubstr("If no daemon is running: systemctl start xenstored;"));
-  EXPECT_THAT(run.out, HasSubstr("ends with Seq 11, of "));
+  EXPECT_THAT(unwrapped(run.out),
+              HasSubstr("If no daemon is running, run `systemctl start xenstored`"));
+  EXPECT_THAT(run.out, HasSubstr("last change #11 at "));
   const Outcome all = vxs({"status", "--all"});
-  EXPECT_THAT(all.out, HasSubstr("  seq:                  11\n"));
-  EXPECT_THAT(all.out, HasSubstr("  failed transactions:  1\n"));
+  EXPECT_THAT(all.out, HasSubstr("  seq:                         11\n"));
+  EXPECT_THAT(all.out, HasSubstr("  failed-transactions:         1\n"));
 }
 
 TEST_F(StatusTest, AllIsWhateverTheDaemonSaysOfItself) {
@@ -102,20 +104,48 @@ TEST_F(StatusTest, AllIsWhateverTheDaemonSaysOfItself) {
   EXPECT_EQ(run.exit_code, 0) << run.out;
   EXPECT_EQ(daemon.header[0], 0u);  // CONTROL
   EXPECT_EQ(daemon.payload, std::string("vxs-status\0", 11));
-  EXPECT_THAT(run.out, HasSubstr("Nothing is wrong.\n"));
-  EXPECT_THAT(run.out, HasSubstr("  lag:                  0.2 s\n"));
-  EXPECT_THAT(run.out, HasSubstr("  weird key:            \\x1b[31m\n"));
+  EXPECT_THAT(run.out, HasSubstr("No problems found.\n"));
+  EXPECT_THAT(run.out, HasSubstr("  lag:                         0.2 s\n"));
+  EXPECT_THAT(run.out, HasSubstr("  weird key:                   \\x1b[31m\n"));
 }
 
 TEST_F(StatusTest, JsonIsOneObjectWithAllParts) {
-  FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nhistory: resting\n\0"s);
+  FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nhistory: suspended\n\0"s);
   const auto all = objects(vxs({"status", "--json"}).out);
   ASSERT_EQ(all.size(), 1u);
-  EXPECT_EQ(all[0]["daemon"]["seq"], "15");
-  EXPECT_EQ(all[0]["history"]["seq"], "11");
+  EXPECT_EQ(all[0]["daemon"]["seq"], 15);
+  EXPECT_EQ(all[0]["history"]["seq"], 11);
   EXPECT_TRUE(all[0]["journal"].contains("directory"));
-  ASSERT_EQ(all[0]["troubles"].size(), 1u);
-  EXPECT_EQ(all[0]["troubles"][0]["urgent"], true);
+  ASSERT_EQ(all[0]["problems"].size(), 1u);
+  EXPECT_EQ(all[0]["problems"][0]["severity"], "critical");
+}
+
+TEST_F(StatusTest, JsonValuesAreTyped) {
+  FakeDaemon daemon(
+      socket_path(), 0,
+      "version: 1\nnodes: many\ntrace: off\nevent-flood-time-us: 1700000000000000\n"
+      "unserved-rings-domains: dom5 dom7 and 3 more\nquota-exceeded-domains: none\n\0"s);
+  std::ofstream(dir_.path() + "/run/replicator-status") << "etcd: ok\nseq: 0\nlag-seconds: 0.2\n";
+  const auto status = objects(vxs({"status", "--json"}).out).at(0);
+  const auto& fields = status.at("daemon");
+  EXPECT_EQ(fields.at("version"), "1");
+  EXPECT_THAT(fields.at("event_flood_time").get<std::string>(),
+              testing::MatchesRegex("2023-11-14T22:13:20([.]0+)?Z"));
+  EXPECT_EQ(fields.at("unserved_rings_domains").dump(), "[5,7]");
+  EXPECT_EQ(fields.at("quota_exceeded_domains").dump(), "[]");
+  for (const char* key : {"nodes", "trace_file", "supervisor_pid"}) {
+    EXPECT_TRUE(fields.at(key).is_null()) << key;
+  }
+  EXPECT_TRUE(status.at("daemon_error").is_null());
+  EXPECT_EQ(status.at("replication").at("lag_seconds"), 0.2);
+  EXPECT_EQ(status.at("replication").at("lag_records"), 0);
+}
+
+TEST_F(StatusTest, JsonReportsAnAbsentDaemonAsNull) {
+  const auto status = objects(vxs({"status", "--json"}).out).at(0);
+  EXPECT_TRUE(status.at("daemon").is_null());
+  EXPECT_TRUE(status.at("replication").is_null());
+  EXPECT_THAT(status.at("daemon_error").get<std::string>(), HasSubstr(socket_path()));
 }
 
 TEST_F(StatusTest, AnotherXenstoredIsNamedAsSuch) {
@@ -126,7 +156,8 @@ TEST_F(StatusTest, AnotherXenstoredIsNamedAsSuch) {
     FakeDaemon daemon(socket_path(), type, reply);
     const Outcome run = vxs({"status"});
     EXPECT_EQ(run.exit_code, 1) << reply;
-    EXPECT_THAT(unwrapped(run.out), HasSubstr("! another daemon serves at " + socket_path()));
+    EXPECT_THAT(unwrapped(run.out),
+                HasSubstr("! the Xenstore daemon at " + socket_path() + " is not vxenstored"));
     EXPECT_THAT(unwrapped(run.out), HasSubstr("vxenstored-enable"));
     EXPECT_THAT(unwrapped(run.out), testing::Not(HasSubstr("systemctl")));
     EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_up 0\n")) << reply;
@@ -137,14 +168,14 @@ TEST_F(StatusTest, TheOkOfOxenstoredIsNoAnswerToOtherCommandsEither) {
   FakeDaemon daemon(socket_path(), 0, "OK\0"s);
   const Outcome run = vxs({"quota"});
   EXPECT_NE(run.exit_code, 0) << run.out;
-  EXPECT_THAT(run.err, HasSubstr("is no vxenstored"));
+  EXPECT_THAT(run.err, HasSubstr("is not vxenstored"));
 }
 
 TEST_F(StatusTest, SaysThatTheJournalHasLessRoomThanItMayTake) {
   std::filesystem::create_directory(dir_.path() + "/journal");
   FakeDaemon daemon(socket_path(), 0,
-                    "version: 1\njournal-bytes: 90\njournal-budget: 1000000000000000000\n\0"s);
-  EXPECT_THAT(vxs({"status"}).out, HasSubstr("! The journal lacks room"));
+                    "version: 1\njournal-bytes: 90\njournal-limit-bytes: 1000000000000000000\n\0"s);
+  EXPECT_THAT(vxs({"status"}).out, HasSubstr("! Low disk space for the journal"));
 }
 
 // However much is wrong, the worst is seen first, and nothing scrolls away.
@@ -152,10 +183,12 @@ TEST_F(StatusTest, FitsAScreenAndBeginsWithWhatIsUrgent) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const auto now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   std::string status =
-      "version: 1\nseq: 15\njournal: ok\nnodes: 12034\njournal-bytes: 90\njournal-budget: 100\n"
-      "supervisor: none\npoison-bundles: 2\npoison-newest: /var/lib/vxenstored/poison/20261220\n"
-      "history: resting\nhistory-repository: /var/lib/vxenstored/history.git\n"
-      "history-beyond-share: dom5\nstopped-by-quota: ";
+      "version: 1\nseq: 15\njournal: ok\nnodes: 12034\njournal-bytes: 90\njournal-limit-bytes: "
+      "100\n"
+      "supervisor: none\npoison-requests: 2\npoison-request-file: "
+      "/var/lib/vxenstored/poison/20261220\n"
+      "history: suspended\nhistory-repository: /var/lib/vxenstored/history.git\n"
+      "history-over-quota-domains: dom5\nquota-exceeded-domains: ";
   FakeDaemon daemon(socket_path(), 0, "");
   for (int domid = 5; domid < 15; ++domid) {
     status += "dom" + std::to_string(domid) + ' ';
@@ -167,12 +200,11 @@ TEST_F(StatusTest, FitsAScreenAndBeginsWithWhatIsUrgent) {
 
   const Outcome run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1);
-  EXPECT_THAT(run.out, testing::StartsWith("! History is not written: "));
-  EXPECT_THAT(run.out, HasSubstr(" more: vxs status --all\n"));
+  EXPECT_THAT(run.out, testing::StartsWith("! The history is suspended: "));
+  EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run `vxs status --all`.\n"));
   EXPECT_LE(lines(run.out).size(), 23u) << "the prompt needs a row\n" << run.out;
   const Outcome all = vxs({"status", "--all"});
-  EXPECT_THAT(unwrapped(all.out),
-              HasSubstr("! domain 14 was stopped by its limit of nodes (1000)"));
+  EXPECT_THAT(unwrapped(all.out), HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
   EXPECT_THAT(unwrapped(all.out), HasSubstr("! No supervisor is running"));
 }
 

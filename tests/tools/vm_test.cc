@@ -100,7 +100,7 @@ TEST_F(VxsVmTest, AVmThatIsGoneHasNothingOfTheNextOneWithItsDomid) {
   const test::Outcome diff = vxs({"diff", "11", "now", "web1:name"});
   EXPECT_THAT(diff.out, HasSubstr("web1"));
   EXPECT_THAT(diff.out, Not(HasSubstr("other")));
-  EXPECT_THAT(vxs({"quota", "web1"}).err, HasSubstr("web1 is gone"));
+  EXPECT_THAT(vxs({"quota", "web1"}).err, HasSubstr("web1: the VM no longer exists"));
 }
 
 TEST_F(VxsVmTest, TopCountsEachLifeOfADomidByItselfAndWithinTheRange) {

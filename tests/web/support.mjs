@@ -44,7 +44,7 @@ export async function startDaemon(dir) {
         // An error has the output, too.
         const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', 'status'], { env: environment })
           .catch((error) => error);
-        if (JSON.parse(stdout).daemon['history-lag'] === '0') return;
+        if (JSON.parse(stdout).daemon?.history_lag_records === 0) return;
         if (performance.now() > until) throw new Error(`history does not come: ${stdout}`);
       }
     },

@@ -45,7 +45,7 @@ groups:
             A dom0 client stopped reading, or a driver domain exceeded its memory quota. Devices may
             have failed to connect. `vxs status` names the watcher.
 
-      - alert: XenstoreWritesRefused
+      - alert: XenstoreWritesRejected
         expr: vxenstored_problem{problem="journal-failing"} == 1
         for: 1m
         labels: {severity: critical}
@@ -69,7 +69,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Xenstore on {{ $labels.instance }} cannot reach an etcd quorum
-          description: Changes are not replicated, and clients of a shared store wait. Check etcd.
+          description: Changes are not replicated, and requests to an HA store block. Check etcd.
 
       - alert: XenstoreGuestRingsUnserved
         expr: vxenstored_problem{problem="guest-rings-unserved"} == 1
@@ -101,7 +101,7 @@ groups:
             Only the events that this guest caused were coalesced. `vxs status` names the guest, and
             `vxs top` shows what it writes.
 
-      - alert: XenstoreJournalLacksRoom
+      - alert: XenstoreJournalDiskLow
         expr: vxenstored_problem{problem="journal-disk-low"} == 1
         for: 1m
         labels: {severity: warning}
@@ -119,7 +119,7 @@ groups:
           summary: The Xenstore journal on {{ $labels.instance }} is nearly full
           description: Guests that write heavily are throttled. `vxs top` shows the top writers.
 
-      - alert: XenstoreHistoryRestsSoon
+      - alert: XenstoreHistoryDiskLow
         expr: vxenstored_problem{problem="history-disk-low"} == 1
         for: 1m
         labels: {severity: warning}
@@ -136,7 +136,7 @@ groups:
           description: >-
             All clients are disconnected when the daemon exits. Start it with vxenstored.service.
 
-      - alert: XenstoreRequestKillsDaemon
+      - alert: XenstorePoisonRequest
         expr: vxenstored_problem{problem="poison-requests"} == 1
         labels: {severity: warning}
         annotations:
@@ -144,8 +144,8 @@ groups:
           description: >-
             The request is saved in a file that `vxs status` names. Report it, then remove the file.
 
-      - alert: XenstoreReplicationBehind
-        expr: vxenstored_problem{problem="replication-behind"} == 1
+      - alert: XenstoreReplicationLagging
+        expr: vxenstored_problem{problem="replication-lagging"} == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -159,13 +159,14 @@ groups:
           summary: A guest on {{ $labels.instance }} exceeded its history quota
           description: Its values are omitted from the history. `vxs status` names the guest.
 
-      - alert: XenstoreGuestStopped
+      - alert: XenstoreQuotaExceeded
         expr: vxenstored_problem{problem="guest-quota-exceeded"} == 1
         labels: {severity: info}
         annotations:
           summary: >-
-            VM {{ $labels.name }} (domain {{ $labels.domid }}) on {{ $labels.instance }} reached its
-            limit of {{ $labels.quota }}
+            {{ if $labels.name }}{{ $labels.name }} (dom{{ $labels.domid }}){{ else }}dom{{
+            $labels.domid }}{{ end }} on {{ $labels.instance }} exceeded its '{{ $labels.quota }}'
+            quota
           description: >-
             Xenstore rejected its requests, and its drivers may fail. `vxs quota {{ $labels.domid
             }}` shows its usage.
@@ -173,7 +174,7 @@ groups:
   # Failures of the monitoring itself, during which the rules above see stale data.
   - name: vxenstored-monitoring
     rules:
-      - alert: XenstoreMetricsOld
+      - alert: XenstoreMetricsStale
         expr: time() - node_textfile_mtime_seconds{file=~".*vxenstored[.]prom"} > 300
         labels: {severity: warning}
         annotations:

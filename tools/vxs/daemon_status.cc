@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <chrono>
 #include <cstring>
 #include <filesystem>
@@ -45,12 +46,12 @@ std::string listening_daemon(const std::string& socket) {
 
 /// Why there is no answer within `patience`.
 std::string silence(const std::string& socket, std::chrono::milliseconds patience) {
-  const auto grant = std::filesystem::path(socket).replace_filename("grant");
+  const auto grant = std::filesystem::path(socket).replace_filename("lease");
   std::error_code unseen;
-  return fmt::format("{}did not answer within {} s{}", listening_daemon(socket),
+  return fmt::format("{}did not reply within {} s{}", listening_daemon(socket),
                      std::chrono::duration_cast<std::chrono::seconds>(patience).count(),
                      std::filesystem::exists(grant, unseen)
-                         ? ": without a quorum of etcd a shared store answers nobody, "
+                         ? ": an HA store does not reply while etcd has no quorum; "
                            "see the log of vxenstored-replicate"
                          : "");
 }
@@ -71,8 +72,22 @@ Answer ask(const std::string& socket, std::chrono::milliseconds patience,
 
 }  // namespace
 
+std::vector<DomId> parse_domain_list(std::string_view text) {
+  constexpr std::string_view kPrefix = "dom";
+  std::vector<DomId> domids;
+  while (text.starts_with(kPrefix)) {
+    text.remove_prefix(kPrefix.size());
+    const std::size_t end = std::min(text.find(' '), text.size());
+    DomId domid = 0;
+    if (std::from_chars(text.data(), text.data() + end, domid).ec != std::errc()) break;
+    domids.push_back(domid);
+    text.remove_prefix(std::min(end + 1, text.size()));
+  }
+  return domids;
+}
+
 std::string another_daemon_at(const std::string& socket) {
-  return fmt::format("another daemon serves at {}: it is no vxenstored", socket);
+  return fmt::format("the Xenstore daemon at {} is not vxenstored", socket);
 }
 
 bool is_unresponsive_error(const std::string& error, const std::string& socket) {
@@ -97,16 +112,20 @@ Answer ask_daemon_text(const std::string& socket, const std::string& command,
       return tl::make_unexpected(listening_daemon(socket) + "closed the connection");
     }
     return tl::make_unexpected(
-        fmt::format("{}refused {}: {}", listening_daemon(socket), command, std::strerror(error)));
+        fmt::format("{}rejected {}: {}", listening_daemon(socket), command, std::strerror(error)));
   });
 }
 
 std::string ask_domain_name(const std::string& socket, std::uint64_t domid) {
   const auto name = ask(socket, kAnswerPatience, [domid](xs_handle* handle) -> Answer {
-    return read_node(handle, fmt::format("/local/domain/{}/name", domid))
-        .map([](const auto& value) { return value.value_or(""); });
+    return read_domain_name(handle, domid);
   });
   return name.value_or("");
+}
+
+std::string read_domain_name(xs_handle* store, std::uint64_t domid) {
+  const auto name = read_node(store, fmt::format("/local/domain/{}/name", domid));
+  return name ? name->value_or("") : "";
 }
 
 std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
@@ -120,8 +139,8 @@ std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
   const auto age =
       std::chrono::duration_cast<std::chrono::seconds>(fs::file_time_type::clock::now() - written);
   if (age < kSilent) return parse(*text);
-  return DaemonStatus{{"error", fmt::format("vxenstored-replicate has said nothing for {} s: see "
-                                            "its log, and whether it runs",
+  return DaemonStatus{{"error", fmt::format("vxenstored-replicate has not updated its status "
+                                            "for {} s",
                                             age.count())}};
 }
 

@@ -5,15 +5,23 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "protocol/ids.hh"
+
 #include <tl/expected.hpp>
+
+struct xs_handle;
 
 namespace vxs::tools {
 
 /// The lines `key: value` of the daemon's answer, in its order.
 using DaemonStatus = std::vector<std::pair<std::string, std::string>>;
+
+/// Returns the domains named in a status value such as "dom5 dom7 and 3 more" or "none".
+[[nodiscard]] std::vector<DomId> parse_domain_list(std::string_view text);
 
 /// What vxenstored-replicate says of itself, in such lines: a file beside the store's socket.
 inline constexpr const char* kReplicatorStatusName = "replicator-status";
@@ -43,5 +51,7 @@ inline constexpr std::chrono::milliseconds kAnswerPatience{5000};
 
 /// What a running VM is called: any bytes. "": it has no name, or nobody answers.
 [[nodiscard]] std::string ask_domain_name(const std::string& socket, std::uint64_t domid);
+/// Like ask_domain_name(), but uses an open connection and has no timeout.
+[[nodiscard]] std::string read_domain_name(xs_handle* store, std::uint64_t domid);
 
 }  // namespace vxs::tools

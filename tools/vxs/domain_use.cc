@@ -1,9 +1,16 @@
 #include "tools/vxs/domain_use.hh"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <charconv>
 #include <string_view>
 
+#include "daemon/host/config/quota.hh"
+#include "protocol/escape.hh"
+#include "store/byte_size.hh"
+#include "store/history_reader/moment.hh"
+#include "store/history_reader/vm.hh"
 #include "tools/vxs/daemon_status.hh"
 
 namespace vxs::tools {
@@ -42,7 +49,7 @@ std::optional<std::string> parse(std::string_view text, std::vector<DomainUse>& 
       continue;
     } else if (words[0] == "limited" && words.size() == 2) {
       domains.back().limited = words[1] == "1";
-    } else if (words[0] == "paused") {
+    } else if (words[0] == "throttled") {
       domains.back().paused.assign(words.begin() + 1, words.end());
     } else if (words.size() == 6) {
       domains.back().resources.push_back({.name = std::string(words[0]),
@@ -75,6 +82,27 @@ tl::expected<std::vector<DomainUse>, std::string> ask_domain_uses(const std::str
     std::erase_if(domains, [&](const auto& one) { return one.domid != *domid; });
   }
   return domains;
+}
+
+std::string domain_label(std::uint64_t domid, std::string_view name) {
+  return store::reader::vm_label(protocol::escaped(name), static_cast<DomId>(domid));
+}
+
+std::string format_quota_exceeded(std::string_view label, const Resource& resource) {
+  const auto time_us = static_cast<std::int64_t>(resource.refused_us / 1'000'000 * 1'000'000);
+  return fmt::format(
+      "{} exceeded its '{}' quota ({}){} at {}", label, resource.name,
+      format_amount(resource, resource.limit),
+      resource.refused == 1 ? "" : fmt::format(" {} times, most recently", resource.refused),
+      store::reader::format_local_time(time_us));
+}
+
+std::string format_amount(const Resource& resource, std::uint64_t amount) {
+  using config::Quota;
+  const auto quota = config::quota_from_name(resource.name);
+  const bool is_size = quota == Quota::kMemory || quota == Quota::kSoftMemory ||
+                       quota == Quota::kNodeSize || quota == Quota::kPathMax;
+  return is_size ? store::format_size(amount) : std::to_string(amount);
 }
 
 }  // namespace vxs::tools

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "protocol/ids.hh"
@@ -32,5 +33,15 @@ struct DomainUse {
 /// left nodes. Error: a sentence that says why there is no answer.
 [[nodiscard]] tl::expected<std::vector<DomainUse>, std::string> ask_domain_uses(
     const std::string& socket, std::optional<DomId> domid);
+
+/// Returns "web1 (dom7)", or "dom7" if `name` is empty. The name is escaped.
+[[nodiscard]] std::string domain_label(std::uint64_t domid, std::string_view name);
+
+/// Returns a sentence, without a full stop, that states how often and when the domain `label`
+/// exceeded the quota on `resource`.
+[[nodiscard]] std::string format_quota_exceeded(std::string_view label, const Resource& resource);
+
+/// Formats an amount of `resource`: a size for the quotas in bytes, otherwise a count.
+[[nodiscard]] std::string format_amount(const Resource& resource, std::uint64_t amount);
 
 }  // namespace vxs::tools

@@ -18,7 +18,7 @@ namespace migration = store::migration;
 
 /// What a running daemon has on its way to the journal.
 Seq safe_seq(const DaemonStatus& daemon) {
-  const std::string_view value = told(daemon, "safe-seq");
+  const std::string_view value = told(daemon, "durable-seq");
   Seq seq = 0;
   (void)std::from_chars(value.data(), value.data() + value.size(), seq);
   return seq;

@@ -39,7 +39,7 @@ struct Address {
 
 std::optional<Address> parse_address(std::string_view text) {
   const std::size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos) return std::nullopt;
+  if (colon == std::string_view::npos) return parse_address(fmt::format("127.0.0.1:{}", text));
   const auto port = reader::whole_number<std::uint16_t>(text.substr(colon + 1));
   std::string_view host = text.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
@@ -98,14 +98,16 @@ reader::ReadResult<void> serve_metrics(const std::string& address,
                                        const std::function<std::string()>& text) {
   const auto at = parse_address(address);
   if (!at) {
-    return reader::bad_request(fmt::format(
-        "\"{}\" is no address with a port: 127.0.0.1:9817, or [::]:9817 for all", address));
+    return reader::bad_request(
+        fmt::format("invalid listen address '{}': expected PORT or ADDRESS:PORT, such as "
+                    "127.0.0.1:9817 or [::]:9817",
+                    address));
   }
   const std::unique_ptr<event_base, FreeEvents> base(event_base_new());
   const std::unique_ptr<evhttp, FreeEvents> http(base ? evhttp_new(base.get()) : nullptr);
   if (!http || evhttp_bind_socket(http.get(), at->host.c_str(), at->port) != 0) {
     return reader::unreadable(
-        fmt::format("cannot listen at {}: {}", address, std::strerror(errno)));
+        fmt::format("cannot listen on {}: {}", address, std::strerror(errno)));
   }
   evhttp_set_allowed_methods(http.get(), EVHTTP_REQ_GET | EVHTTP_REQ_HEAD);
   evhttp_set_timeout(http.get(), kClientSeconds);
@@ -114,7 +116,7 @@ reader::ReadResult<void> serve_metrics(const std::string& address,
   // libevent takes what it passes on as changeable.
   evhttp_set_cb(http.get(), "/metrics", answer, const_cast<std::function<std::string()>*>(&text));
   event_base_dispatch(base.get());
-  return reader::unreadable("the server ended");
+  return reader::unreadable("the metrics server stopped unexpectedly");
 }
 
 }  // namespace vxs::tools

@@ -27,37 +27,41 @@ struct Told {
   std::string_view key, metric, help;
 };
 constexpr std::array kGauges{
-    Told{"connections", "connections", "Clients on sockets and rings."},
-    Told{"watches", "watches", "Watches that clients have set."},
-    Told{"transactions", "open_transactions", "Transactions that have begun and not ended."},
-    Told{"nodes", "nodes", "Nodes of the tree."},
-    Told{"tree-bytes", "tree_bytes", "Memory of the tree."},
-    Told{"pinned-bytes", "pinned_bytes", "Memory of old versions that open transactions need."},
-    Told{"journal-bytes", "journal_bytes", "Size of the journal."},
-    Told{"journal-budget", "journal_limit_bytes", "Size up to which the journal may grow."},
-    Told{"poison-bundles", "killing_requests",
-         "Requests that killed the daemon until it refused them, and that are kept for a report."},
+    Told{"connections", "connections", "Number of open socket and ring connections."},
+    Told{"watches", "watches", "Number of registered watches."},
+    Told{"transactions", "open_transactions", "Number of open transactions."},
+    Told{"nodes", "nodes", "Number of nodes in the store."},
+    Told{"tree-bytes", "tree_bytes", "Memory used by the current tree in bytes."},
+    Told{"snapshot-bytes", "snapshot_bytes",
+         "Memory used by the snapshots of open transactions in bytes."},
+    Told{"journal-bytes", "journal_bytes", "Size of the journal in bytes."},
+    Told{"journal-limit-bytes", "journal_limit_bytes", "Maximum size of the journal in bytes."},
+    Told{"poison-requests", "poison_requests",
+         "Number of saved requests that repeatedly crashed the daemon."},
     Told{"unserved-rings", "unserved_guest_rings",
-         "Running guests whose rings could not be attached after a restart."},
+         "Number of running guests whose rings could not be attached after a restart."},
 };
 constexpr std::array kCounters{
-    Told{"start", "starts_total", "Starts of the daemon on this state."},
-    Told{"requests", "requests_total", "Requests of all clients."},
-    Told{"commits", "commits_total", "Changes of the tree."},
-    Told{"merges", "merged_transactions_total", "Transactions that ended on a newer tree."},
-    Told{"conflicts", "conflicts_total", "Transactions that failed because of others (EAGAIN)."},
-    Told{"events", "watch_events_total", "Events for watches."},
+    Told{"restarts", "restarts_total", "Total daemon restarts, including live updates."},
+    Told{"requests", "requests_total", "Total requests received."},
+    Told{"commits", "commits_total", "Total changes committed to the store."},
+    Told{"merges", "merged_transactions_total",
+         "Total transactions merged with concurrent changes."},
+    Told{"conflicts", "transaction_conflicts_total",
+         "Total transactions that failed with a conflict (EAGAIN)."},
+    Told{"events", "watch_events_total", "Total watch events generated."},
     Told{"expired-events", "expired_watch_events_total",
-         "Events that a guest did not read in time, and that were given up."},
+         "Total watch events discarded because a guest did not read them in time."},
     Told{"dropped-events", "dropped_watch_events_total",
-         "Watch events dropped because a queue was full."},
+         "Total watch events dropped because a queue was full."},
     Told{"coalesced-events", "coalesced_watch_events_total",
-         "Watch events replaced by an event for a common ancestor."},
-    Told{"event-floods", "watch_event_floods_total", "Floods of watch events caused by guests."},
-    Told{"refused-writes", "refused_writes_total",
-         "Writes that failed because the journal did not take them."},
+         "Total watch events replaced by an event for a common ancestor."},
+    Told{"event-floods", "watch_event_floods_total",
+         "Total floods of watch events caused by guests."},
+    Told{"rejected-writes", "rejected_writes_total",
+         "Total writes rejected because the journal could not store them."},
     Told{"delayed-writes", "delayed_writes_total",
-         "Writes of guests that waited for a transaction of dom0."},
+         "Total guest writes delayed by a dom0 transaction."},
 };
 
 std::string quoted(std::string_view value) {
@@ -104,59 +108,53 @@ void add_process(Text& text, std::string_view pid) {
   for (int field = 3; field < 14; ++field) fields >> skipped;
   double user = 0, system = 0;
   if (fields >> user >> system) {
-    text.begin("cpu_seconds_total", "counter", "Processor time of the daemon.");
+    text.begin("cpu_seconds_total", "counter",
+               "Total user and system CPU time of the daemon in seconds.");
     text.add((user + system) / static_cast<double>(::sysconf(_SC_CLK_TCK)));
   }
   std::uint64_t size = 0, resident = 0;
   if (std::ifstream(fmt::format("/proc/{}/statm", pid)) >> size >> resident) {
-    text.gauge("resident_memory_bytes", "Memory of the daemon.",
+    text.gauge("resident_memory_bytes", "Resident memory of the daemon in bytes.",
                resident * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE)));
   }
 }
 
 void add_history(Text& text, const Survey& survey, const DaemonStatus& daemon) {
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 5> kStates{{
-      {"ok", "ok"},
-      {"resting", "resting"},
-      {"failing", "failing"},
-      {"cannot be written", "failing"},
-      {"off", "off"},
-  }};
-  std::string_view state = "given-up";  // it ended the daemon
-  for (const auto& [said, name] : kStates) {
-    if (told(daemon, "history") == said) state = name;
-  }
-  text.begin("history_state", "gauge", "1 for the state that the history is in.");
-  for (const std::string_view each : {"ok", "resting", "failing", "given-up", "off"}) {
+  std::string_view state = told(daemon, "history");
+  if (state == "unavailable") state = "failing";
+  text.begin("history_state", "gauge",
+             "State of the history: 1 for the current state, otherwise 0.");
+  for (const std::string_view each : {"ok", "suspended", "failing", "crashed", "off"}) {
     text.add(each == state ? 1 : 0, {{"state", each}});
   }
   if (state == "off") return;
-  text.gauge("history_behind_records", "Changes that are not in the history yet.",
+  text.gauge("history_lag_records", "Number of journal records not yet in the history.",
              told_number(daemon, "history-lag"));
   if (!read_denied(survey.location.history_dir)) {
-    text.gauge("history_bytes", "Size of the history.",
+    text.gauge("history_bytes", "Disk usage of the history in bytes.",
                bytes_of_history(survey.location.history_dir));
   }
-  text.gauge("history_keeps_free_bytes",
-             "Room that the history leaves to others. It rests when there is no more.",
-             told_number(daemon, "history-keeps-free"));
+  text.gauge("history_min_free_bytes",
+             "Free disk space in bytes below which the history is suspended (keep-free).",
+             told_number(daemon, "history-min-free-bytes"));
   if (survey.location.history_bytes != 0) {
-    text.gauge("history_limit_bytes", "Size that the history keeps to.",
+    text.gauge("history_limit_bytes", "Maximum size of the history in bytes (max-size).",
                survey.location.history_bytes);
   }
 }
 
 void add_daemon(Text& text, const Survey& survey, const DaemonStatus& daemon) {
-  text.begin("build_info", "gauge", "The daemon's version.");
+  text.begin("build_info", "gauge", "Version and durability mode of the daemon. Always 1.");
   text.add(1, {{"version", told(daemon, "version")}, {"durability", told(daemon, "durability")}});
   if (const auto supervisor = told(daemon, "supervisor");
-      !supervisor.empty() && supervisor != "not wanted") {
+      !supervisor.empty() && supervisor != "disabled") {
     text.gauge("supervised",
-               "Whether a supervisor keeps everybody connected when the daemon ends. Missing: the "
-               "configuration wants none.",
+               "Whether a supervisor preserves connections across daemon restarts. Absent if "
+               "preserve-connections is off.",
                supervisor == "none" ? 0 : 1);
   }
-  text.gauge("journal_failing", "Whether every write is refused, because the journal takes none.",
+  text.gauge("journal_failing",
+             "Whether all writes are rejected because the journal cannot be written.",
              told(daemon, "journal") == "failing" ? 1 : 0);
   if (const auto ring = told(daemon, "host-ring"); !ring.empty()) {
     text.gauge("host_ring_up", "Whether the ring of dom0's kernel is served. Absent without Xen.",
@@ -170,10 +168,11 @@ void add_daemon(Text& text, const Survey& survey, const DaemonStatus& daemon) {
     text.add(told_number(daemon, each.key));
   }
   text.begin("missed_watch_events_total", "counter",
-             "Watch events lost by dom0 or by a guest that reads its ring.");
+             "Total watch events lost by dom0 or by a guest that reads its ring.");
   text.add(told_number(daemon, "missed-events") + told_number(daemon, "guest-missed-events"));
   if (told_number(daemon, "ring-limit") != 0) {
-    text.gauge("free_ring_slots", "Connection slots available to new domains. Absent without Xen.",
+    text.gauge("free_ring_slots",
+               "Number of connection slots available to new domains. Absent without Xen.",
                told_number(daemon, "free-ring-slots"));
   }
   add_process(text, told(daemon, "pid"));
@@ -193,33 +192,35 @@ void add_stopped(Text& text, const Survey& survey) {
     }
   };
   if (survey.stopped.empty()) return;
-  text.begin("domain_stopped_total", "counter", "How often a limit stopped a domain.");
+  text.begin("quota_exceeded_total", "counter", "Total times that a domain exceeded a quota.");
   each([](const Resource& resource) { return resource.refused; });
-  text.begin("domain_stopped_timestamp_seconds", "gauge", "When a limit last stopped a domain.");
+  text.begin("quota_last_exceeded_timestamp_seconds", "gauge",
+             "Unix time at which a domain last exceeded a quota.");
   each([](const Resource& resource) { return resource.refused_us / 1'000'000; });
 }
 
 void add_room(Text& text, const Survey& survey) {
   const std::array<std::pair<std::string_view, const store::Space*>, 2> places{
       {{"history", &survey.history_space}, {"journal", &survey.journal_space}}};
-  text.begin("filesystem_free_bytes", "gauge", "Room beside the history, and beside the journal.");
+  text.begin("filesystem_free_bytes", "gauge",
+             "Free space in bytes on the filesystem of the history or journal.");
   for (const auto& [place, space] : places) {
-    if (space->total != 0) text.add(space->free, {{"beside", place}});
+    if (space->total != 0) text.add(space->free, {{"volume", place}});
   }
 }
 
 void add_crashes(Text& text, const process::CrashRecord& crashes) {
-  text.begin("crashes_total", "counter", "Daemon crashes recorded by the supervisor.");
+  text.begin("crashes_total", "counter", "Total daemon crashes recorded by the supervisor.");
   text.add(crashes.total);
   if (crashes.total == 0) return;
-  text.gauge("last_crash_timestamp_seconds", "Time of the last daemon crash.",
+  text.gauge("last_crash_timestamp_seconds", "Unix time of the last daemon crash.",
              crashes.last_us / 1'000'000);
 }
 
 /// The alert rules use only this metric, so they cannot disagree with `vxs status`.
 void add_problems(Text& text, const Survey& survey) {
   const std::vector<Trouble> troubles = find_troubles(survey);
-  text.begin("problem", "gauge", "1 for each problem that vxs status reports.");
+  text.begin("problem", "gauge", "Whether vxs status reports this problem.");
   for (const ProblemKind& kind : kProblemKinds) {
     bool present = false;
     for (const Trouble& trouble : troubles) {
@@ -234,21 +235,21 @@ void add_problems(Text& text, const Survey& survey) {
 }
 
 void add_replicator(Text& text, const DaemonStatus& replicator) {
-  text.gauge("replication_up", "Whether changes are copied to etcd.",
+  text.gauge("replication_up", "Whether changes are being replicated to etcd.",
              told(replicator, "etcd") == "ok" ? 1 : 0);
-  const std::string behind(told(replicator, "behind"));  // "0.2 s"
+  const std::string behind(told(replicator, "lag-seconds"));
   if (behind.empty()) return;
-  text.gauge("replication_behind_seconds", "How old the copy in etcd is.",
+  text.gauge("replication_lag_seconds", "Age of the state in etcd in seconds.",
              std::strtod(behind.c_str(), nullptr));
-  text.gauge("replication_behind_records", "Changes that etcd does not have yet.",
-             told_number(replicator, "records behind"));
+  text.gauge("replication_lag_records", "Number of journal records not yet in etcd.",
+             told_number(replicator, "lag-records"));
 }
 
 }  // namespace
 
 std::string metrics_text(const Survey& survey) {
   Text text;
-  text.gauge("up", "Whether a vxenstored answers.", survey.daemon ? 1 : 0);
+  text.gauge("up", "Whether vxenstored responds to requests.", survey.daemon ? 1 : 0);
   if (survey.daemon) add_daemon(text, survey, *survey.daemon);
   add_problems(text, survey);
   add_crashes(text, survey.crashes);

@@ -2,7 +2,6 @@
 #include <fmt/format.h>
 
 #include <charconv>
-#include <iostream>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,72 +11,79 @@
 #include "tools/vxs/domain_use.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
+#include "tools/vxs/open_store.hh"
 
 namespace vxs::tools {
 namespace {
 
 /// What to do about a resource, if anything.
-std::string advice(const DomainUse& domain, const Resource& resource) {
+std::string advice(const std::string& label, const Resource& resource) {
   if (resource.limit == 0) return {};
   const std::uint64_t suggested = resource.limit * 2;
   if (resource.refused != 0) {
-    return fmt::format(
-        "domain {} was stopped by {} ({}) {} times, last {}: if it is to be trusted with more, "
-        "raise "
-        "{} to {}",
-        domain.domid, resource.name, resource.limit, resource.refused,
-        reader::format_local_time(
-            static_cast<std::int64_t>(resource.refused_us / 1'000'000 * 1'000'000)),
-        resource.name, suggested);
+    return fmt::format("{}. If you trust this guest, raise the quota to {}.",
+                       format_quota_exceeded(label, resource), suggested);
   }
   if (resource.highest * 10 < resource.limit * 9) return {};
-  return fmt::format("domain {} came close to {}: {} of {}; consider {}", domain.domid,
-                     resource.name, resource.highest, resource.limit, suggested);
+  return fmt::format("{} came close to its '{}' quota: {} of {}. Consider raising it to {}.", label,
+                     resource.name, format_amount(resource, resource.highest),
+                     format_amount(resource, resource.limit), suggested);
 }
 
-std::vector<std::string> all_advice(const DomainUse& domain) {
+std::vector<std::string> all_advice(const DomainUse& domain, const std::string& name) {
   std::vector<std::string> sentences;
   for (const Resource& resource : domain.resources) {
-    if (auto sentence = advice(domain, resource); !sentence.empty()) {
+    if (auto sentence = advice(domain_label(domain.domid, name), resource); !sentence.empty()) {
       sentences.push_back(std::move(sentence));
     }
   }
   return sentences;
 }
 
-Json json_of(const DomainUse& domain) {
+Json json_of(const DomainUse& domain, const std::string& name) {
   Json resources = Json::array();
   for (const Resource& resource : domain.resources) {
     resources.push_back(
         {{"name", resource.name},
-         {"now", resource.now},
+         {"used", resource.now},
          {"limit", resource.limit == 0 ? Json() : Json(resource.limit)},
-         {"highest", resource.highest},
-         {"refused", resource.refused},
-         {"refused_us", resource.refused == 0 ? Json() : Json(resource.refused_us)}});
+         {"peak", resource.highest},
+         {"exceeded", resource.refused},
+         {"last_exceeded_time",
+          resource.refused == 0
+              ? Json()
+              : Json(reader::format_utc_time(static_cast<std::int64_t>(resource.refused_us)))}});
   }
-  return {{"domid", domain.domid},
-          {"limited", domain.limited},
-          {"paused", domain.paused},
-          {"resources", std::move(resources)},
-          {"advice", all_advice(domain)}};
+  Json json{{"domid", domain.domid}};
+  if (name.empty()) {
+    json["name"] = nullptr;
+  } else {
+    add_bytes(json, "name", name);
+  }
+  json["limited"] = domain.limited;
+  json["throttled"] = domain.paused;
+  json["resources"] = std::move(resources);
+  json["advice"] = all_advice(domain, name);
+  return json;
 }
 
-void write_table(Output& out, const DomainUse& domain) {
-  out.write(Colour::kBold, fmt::format("domain {}", domain.domid));
-  if (!domain.limited) out.write("  (no limits: not a guest with a ring)");
+void write_table(Output& out, const DomainUse& domain, const std::string& name) {
+  out.write(Colour::kBold, domain_label(domain.domid, name));
+  if (!domain.limited) out.write("  (no quotas: not a connected guest)");
   for (const auto& reason : domain.paused) {
-    out.write(Colour::kRed, fmt::format("  resting: {}", printable(reason)));
+    out.write(Colour::kRed, fmt::format("  throttled: {}", printable(reason)));
   }
-  out.write(fmt::format("\n  {:<18} {:>10} {:>10} {:>10} {:>8}\n", "", "now", "limit", "highest",
-                        "stopped"));
+  out.write(fmt::format("\n  {:<18} {:>10} {:>10} {:>10} {:>8}\n", "QUOTA", "USED", "LIMIT", "PEAK",
+                        "EXCEEDED"));
   for (const Resource& resource : domain.resources) {
-    const std::string limit = resource.limit == 0 ? "-" : std::to_string(resource.limit);
+    const std::string limit = resource.limit == 0 ? "-" : format_amount(resource, resource.limit);
     out.write(resource.refused == 0 ? Colour::kNone : Colour::kRed,
               fmt::format("  {:<18} {:>10} {:>10} {:>10} {:>8}\n", printable(resource.name),
-                          resource.now, limit, resource.highest, resource.refused));
+                          format_amount(resource, resource.now), limit,
+                          format_amount(resource, resource.highest), resource.refused));
   }
-  for (const auto& sentence : all_advice(domain)) out.write("  " + printable(sentence) + "\n");
+  for (const auto& sentence : all_advice(domain, name))
+    out.write("  " + printable(sentence) + "\n");
 }
 
 /// Only history knows names; a number needs none.
@@ -94,7 +100,8 @@ reader::ReadResult<DomId> find_domid(const Context& context, const std::string& 
   const auto tree = tree_at(*repository, *now, Place{.path = "/", .vm = *vm});
   if (!tree) return tl::make_unexpected(tree.error());
   if (!tree->root().is_null()) return vm->domid;
-  return reader::not_found(text + " is gone: only what is there has quotas");
+  return reader::not_found(
+      fmt::format("cannot show the quotas of {}: the VM no longer exists", text));
 }
 
 }  // namespace
@@ -111,14 +118,19 @@ int run(Context& context, const QuotaOptions& options) {
   const auto domains = ask_domain_uses(location->socket, domid);
   if (!domains) return report(context, {reader::ReadError::Kind::kUnreadable, domains.error()});
   if (domains->empty()) {
-    std::cerr << "vxs: that domain owns nothing and has no ring\n";
+    print_error(fmt::format("no quota usage for dom{}: it owns no nodes and is not connected",
+                            domid.value_or(0)));
     return kExitFinding;
   }
+  const auto store = open_store(location->socket);
   for (const DomainUse& domain : *domains) {
+    // An entry without a ring may belong to an earlier instance, which had a different name.
+    const std::string name =
+        store && domain.limited ? read_domain_name(store->get(), domain.domid) : "";
     if (context.json()) {
-      context.out.write(json_line(json_of(domain)));
+      context.out.write(json_line(json_of(domain, name)));
     } else {
-      write_table(context.out, domain);
+      write_table(context.out, domain, name);
     }
   }
   return kExitOk;

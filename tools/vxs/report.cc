@@ -73,7 +73,7 @@ class Report {
   Report(Context& context, const ReportOptions& options) : context_(context), options_(options) {}
 
   void write() {
-    begin("about this host");
+    begin("host");
     Json json;
     for (const auto& [key, value] : about()) {
       json[key] = value;
@@ -90,13 +90,13 @@ class Report {
       why.vm = options_.vm;
       (void)run(context_, why);
     }
-    begin("vxs lives");
+    begin("vxs vms");
     LivesOptions lives;
     lives.limit = kLives;
     (void)run(context_, lives);
-    begin(options_.values ? "vxs log -p" : "vxs log -p, without most values");
+    begin(options_.values ? "vxs log -p" : "vxs log -p (most values hidden)");
     if (const auto done = write_log(); !done) (void)report(context_, done.error());
-    begin("log of the daemon");
+    begin("daemon log");
     write_daemons_log();
   }
 
@@ -130,7 +130,7 @@ class Report {
     Json requests = Json::array();
     for (const auto& [key, value] : commit.trailers) {
       if (key == "Request") requests.push_back(without_value(value));
-      if (key == "Life" || key == "Conflicts-With") requests.push_back(key + ": " + value);
+      if (key == "Domain-Event" || key == "Conflicts-With") requests.push_back(key + ": " + value);
     }
     const std::string who = who_did(commit, labels);
     if (context_.json()) {

@@ -4,6 +4,7 @@
 #include <array>
 #include <chrono>
 
+#include "store/byte_size.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history/time_text.hh"
 #include "store/history_reader/stretches.hh"
@@ -32,18 +33,14 @@ std::array<SizeRow, 3> rows_of(const reader::HistorySize& size) {
   constexpr double kMinutes = 1.0 / store::kMinutesPart;
   constexpr double kHours = 1.0 / store::kHoursPart;
   constexpr double kChanges = 1 - 1.0 / store::kReservePart - 1.5 * (kMinutes + kHours);
-  return {SizeRow{"changes", "each change", size.changes, kChanges},
-          SizeRow{"minutes", "a commit a minute", size.minutes, kMinutes / 2},
-          SizeRow{"hours", "a commit an hour", size.hours, kHours / 2}};
-}
-
-std::string readable_bytes(double bytes) {
-  return bytes < 1e9 ? fmt::format("{:.1f} MB", bytes / 1e6)
-                     : fmt::format("{:.1f} GB", bytes / 1e9);
+  return {SizeRow{"full", "every change", size.changes, kChanges},
+          SizeRow{"rollup_1m", "1-minute rollup", size.minutes, kMinutes / 2},
+          SizeRow{"rollup_1h", "1-hour rollup", size.hours, kHours / 2}};
 }
 
 std::string readable_days(double days) {
-  if (days == 0) return "not known yet";
+  if (days == 0) return "not yet known";
+  if (days * 24 < 1.5) return days * 24 < 1 ? "under 1 hour" : "1 hour";
   if (days < 2) return fmt::format("{:.0f} hours", days * 24);
   return days < 730 ? fmt::format("{:.0f} days", days) : fmt::format("{:.0f} years", days / 365);
 }
@@ -54,21 +51,24 @@ Json row_json(const SizeRow& row, std::uint64_t size) {
   return {
       {"since",
        row.line.since ? Json(reader::format_utc_time(*row.line.since * store::kSecondUs)) : Json()},
-      {"bytes", row.line.bytes},
-      {"bytes_a_day", known(row.line.bytes_a_day)},
-      {"expected_days", known(days)}};
+      {"size_bytes", row.line.bytes},
+      {"growth_bytes_per_day", known(row.line.bytes_a_day)},
+      {"projected_days", known(days)}};
 }
 
 void write_rows(Output& out, const std::array<SizeRow, 3>& rows, std::uint64_t size) {
-  out.write(Colour::kBold, fmt::format("{:<18} {:<20} {:>10} {:>10}  {}\n", "", "reaches back to",
-                                       "takes", "a day", "will reach back at least"));
+  out.write(Colour::kBold, fmt::format("{:<18} {:<20} {:>10} {:>10}  {}\n", "RESOLUTION", "SINCE",
+                                       "SIZE", "GROWTH/DAY", "MIN RETENTION"));
   for (const SizeRow& row : rows) {
     const std::string since =
         row.line.since ? reader::format_local_time(*row.line.since * store::kSecondUs) : "-";
-    const std::string rate = row.line.bytes_a_day == 0 ? "-" : readable_bytes(row.line.bytes_a_day);
+    const std::string rate =
+        row.line.bytes_a_day == 0
+            ? "-"
+            : store::format_size(static_cast<std::uint64_t>(row.line.bytes_a_day));
     out.write(fmt::format("{:<18} {:<20} {:>10} {:>10}  {}\n", row.name, since,
-                          readable_bytes(static_cast<double>(row.line.bytes)), rate,
-                          size == 0 ? "for ever" : readable_days(row.days(size))));
+                          store::format_size(row.line.bytes), rate,
+                          size == 0 ? "unlimited" : readable_days(row.days(size))));
   }
 }
 
@@ -86,16 +86,17 @@ int run(Context& context, const RetentionOptions&) {
   const std::uint64_t size = location->history_bytes;
   const auto rows = rows_of(*measured);
   if (context.json()) {
-    Json json{{"size", size == 0 ? Json() : Json(size)}};
+    Json json{{"max_size_bytes", size == 0 ? Json() : Json(size)}};
     for (const SizeRow& row : rows) json[row.key] = row_json(row, size);
     context.out.write(json_line(json));
     return kExitOk;
   }
   write_rows(context.out, rows, size);
-  context.out.write(size == 0 ? std::string("The history has no size: it grows for ever.\n")
-                              : fmt::format("The history may take {}: size in [history] of the "
-                                            "configuration.\n",
-                                            readable_bytes(static_cast<double>(size))));
+  context.out.write(size == 0
+                        ? std::string("The history has no size limit and grows indefinitely.\n")
+                        : fmt::format("The history is limited to {} (max-size in "
+                                      "[history]).\n",
+                                      store::format_size(size)));
   return kExitOk;
 }
 

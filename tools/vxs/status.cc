@@ -6,12 +6,15 @@
 #include <utility>
 #include <vector>
 
+#include "store/byte_size.hh"
 #include "store/history_reader/main_line.hh"
+#include "store/history_reader/whole_number.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"
 #include "tools/vxs/permission.hh"
 #include "tools/vxs/state_place.hh"
+#include "tools/vxs/status_json.hh"
 #include "tools/vxs/survey.hh"
 #include "tools/vxs/troubles.hh"
 
@@ -19,10 +22,6 @@ namespace vxs::tools {
 namespace {
 
 using Lines = std::vector<std::pair<std::string, std::string>>;
-
-std::string megabytes(std::uint64_t bytes) {
-  return fmt::format("{:.1f} MB", static_cast<double>(bytes) / 1e6);
-}
 
 reader::ReadResult<Lines> history_lines(const Location& location) {
   const auto repository = reader::Repository::open(location.history_dir);
@@ -35,7 +34,7 @@ reader::ReadResult<Lines> history_lines(const Location& location) {
     const Seq seq = commit->number("Seq").value_or(commit->number("After-Seq").value_or(0));
     lines.emplace_back("seq", std::to_string(seq));
     lines.emplace_back("commit", commit->id.hex());
-    lines.emplace_back("time", reader::format_local_time(commit->time_us));
+    lines.emplace_back("time-us", std::to_string(commit->time_us));
   } else if (head.error().kind == reader::ReadError::Kind::kNotFound) {
     lines.emplace_back("seq", "0");
   } else {
@@ -43,11 +42,11 @@ reader::ReadResult<Lines> history_lines(const Location& location) {
   }
   const auto failed = repository->refs("refs/conflicts/");
   if (!failed) return tl::make_unexpected(failed.error());
-  lines.emplace_back("failed transactions", std::to_string(failed->size()));
+  lines.emplace_back("failed-transactions", std::to_string(failed->size()));
   const std::string pack_directory = location.history_dir + "/objects/pack";
   const Files packs = count_files(pack_directory, "pack-", ".pack");
   lines.emplace_back("packs", std::to_string(packs.count));
-  lines.emplace_back("bytes", std::to_string(bytes_of_history(location.history_dir)));
+  lines.emplace_back("size-bytes", std::to_string(bytes_of_history(location.history_dir)));
   return lines;
 }
 
@@ -57,29 +56,28 @@ Lines journal_lines(const std::string& directory) {
   return {{"directory", directory},
           {"segments", std::to_string(segments.count)},
           {"checkpoints", std::to_string(checkpoints.count)},
-          {"bytes", std::to_string(segments.bytes + checkpoints.bytes)}};
+          {"size-bytes", std::to_string(segments.bytes + checkpoints.bytes)}};
 }
 
-bool is_large_size(std::string_view key, std::string_view value) {
-  return key.ends_with("bytes") && value.size() > 6 && value.size() < 19 &&
-         std::all_of(value.begin(), value.end(), [](char c) { return c >= '0' && c <= '9'; });
+/// Returns a size or timestamp in human-readable form, or "" for any other value.
+std::string readable_value(std::string_view key, std::string_view value) {
+  const auto number = reader::whole_number<std::int64_t>(value);
+  if (!number || *number < 1024) return {};
+  if (key.ends_with("bytes")) return store::format_size(static_cast<std::uint64_t>(*number));
+  return key.ends_with("time-us") ? reader::format_local_time(*number) : "";
 }
 
 void write_part(Output& out, std::string_view name, const Lines& lines) {
   out.write(Colour::kBold, name);
   out.write("\n");
   for (const auto& [key, value] : lines) {
-    out.write(fmt::format("  {:<22}", fmt::format("{}:", key)));
+    out.write(fmt::format("  {:<28} ", fmt::format("{}:", key)));
     out.write(value);
-    if (is_large_size(key, value)) out.write(" (" + megabytes(std::stoull(value)) + ")");
+    if (const auto readable = readable_value(key, value); !readable.empty()) {
+      out.write(" (" + readable + ")");
+    }
     out.write("\n");
   }
-}
-
-Json part_json(const Lines& lines) {
-  Json json;
-  for (const auto& [key, value] : lines) json[key] = value;
-  return json;
 }
 
 /// Of a screen with 24 rows. The others are for what follows, and for the prompt.
@@ -107,7 +105,7 @@ std::vector<std::string> wrapped(std::string_view mark, std::string_view text) {
 /// `complete`: all checks could be run.
 void write_troubles(Output& out, const std::vector<Trouble>& troubles, bool complete,
                     std::size_t rows) {
-  if (troubles.empty() && complete) out.write(Colour::kGreen, "Nothing is wrong.\n");
+  if (troubles.empty() && complete) out.write(Colour::kGreen, "No problems found.\n");
   if (troubles.empty() && !complete)
     out.write("No problems found, but some checks were skipped.\n");
   for (std::size_t i = 0; i < troubles.size(); ++i) {
@@ -116,7 +114,8 @@ void write_troubles(Output& out, const std::vector<Trouble>& troubles, bool comp
     const auto advice = wrapped("  ", printable(trouble.advice));
     const std::size_t needed = what.size() + advice.size();
     if (needed + (i + 1 < troubles.size() ? 1 : 0) > rows) {
-      out.write(fmt::format("! and {} more: vxs status --all\n", troubles.size() - i));
+      out.write(fmt::format("! {} not shown; run `vxs status --all`.\n",
+                            count_of(troubles.size() - i, "more problem")));
       break;
     }
     rows -= needed;
@@ -139,14 +138,12 @@ class Summary {
       write_daemon(*survey_.daemon);
     } else {
       const Files segments = count_files(survey_.journal_dir, "segment-", "");
-      row("journal", fmt::format("{} segments, {}, in {}", segments.count,
-                                 megabytes(segments.bytes), survey_.journal_dir));
-      row("history", !history ? history.error().message
-                              : fmt::format("ends with Seq {}, of {}; in {}", told(*history, "seq"),
-                                            told(*history, "time"), survey_.location.history_dir));
+      row("journal", fmt::format("{}, {} in {}", count_of(segments.count, "segment"),
+                                 store::format_size(segments.bytes), survey_.journal_dir));
+      row("history", history ? describe_history(*history) : history.error().message);
     }
     if (survey_.replicator) write_replicator(*survey_.replicator);
-    row("", "vxs status --all says everything.");
+    row("", "Run `vxs status --all` for details.");
   }
 
  private:
@@ -157,35 +154,51 @@ class Summary {
     out_.write("\n");
   }
 
+  [[nodiscard]] std::string describe_history(const Lines& history) const {
+    const std::string& directory = survey_.location.history_dir;
+    if (told(history, "commit").empty()) return fmt::format("no commits in {}", directory);
+    const auto time_us = static_cast<std::int64_t>(told_number(history, "time-us"));
+    return fmt::format("last change #{} at {} in {}", told(history, "seq"),
+                       reader::format_local_time(time_us), directory);
+  }
+
   void write_daemon(const DaemonStatus& daemon) {
-    const auto said = [&](std::string_view key) { return told(daemon, key); };
-    const auto size = [&](std::string_view key) { return megabytes(told_number(daemon, key)); };
-    row("store",
-        fmt::format("{} nodes, {}; Seq {}", said("nodes"), size("tree-bytes"), said("seq")));
-    row("clients", fmt::format("{} connections, {} watches, {} open transactions",
-                               said("connections"), said("watches"), said("transactions")));
+    const auto text = [&](std::string_view key) { return told(daemon, key); };
+    const auto size = [&](std::string_view key) {
+      return store::format_size(told_number(daemon, key));
+    };
+    const auto count = [&](std::string_view key, std::string_view noun) {
+      return count_of(told_number(daemon, key), noun);
+    };
+    const std::uint64_t watches = told_number(daemon, "watches");
+    row("store", fmt::format("{}, {}, last change #{}", count("nodes", "node"), size("tree-bytes"),
+                             text("seq")));
+    row("clients",
+        fmt::format("{}, {} {}, {}", count("connections", "connection"), watches,
+                    watches == 1 ? "watch" : "watches", count("transactions", "open transaction")));
     row("since start",
-        fmt::format("{} requests, {} changes, {} conflicts, {} refused writes", said("requests"),
-                    said("commits"), said("conflicts"), said("refused-writes")));
-    row("journal", fmt::format("{} of {}, in {}", size("journal-bytes"), size("journal-budget"),
+        fmt::format("{}, {}, {}, {}", count("requests", "request"), count("commits", "change"),
+                    count("conflicts", "conflict"), count("rejected-writes", "rejected write")));
+    row("journal", fmt::format("{} of {} in {}", size("journal-bytes"), size("journal-limit-bytes"),
                                survey_.journal_dir));
     row("history",
-        said("history-repository").empty()
-            ? std::string(said("history"))
-            : fmt::format("{}, {} changes behind; {}, in {}", said("history"), said("history-lag"),
-                          megabytes(bytes_of_history(survey_.location.history_dir)),
-                          said("history-repository")));
-    row("daemon", fmt::format("version {}, pid {}, supervisor {}, start {}", said("version"),
-                              said("pid"), said("supervisor"), said("start")));
+        text("history-repository").empty()
+            ? std::string(text("history"))
+            : fmt::format("{}, {} behind, {} in {}", text("history"),
+                          count("history-lag", "change"),
+                          store::format_size(bytes_of_history(survey_.location.history_dir)),
+                          text("history-repository")));
+    row("daemon", fmt::format("version {}, pid {}, supervisor {}, {}", text("version"), text("pid"),
+                              text("supervisor"), count("restarts", "restart")));
   }
 
   void write_replicator(const DaemonStatus& replicator) {
-    const std::string_view error = told(replicator, "error"), behind = told(replicator, "behind");
+    const std::string_view error = told(replicator, "error"), lag = told(replicator, "lag-seconds");
     row("replication",
         !error.empty()
             ? std::string(error)
             : fmt::format("{}, etcd {}{}", told(replicator, "role"), told(replicator, "etcd"),
-                          behind.empty() ? "" : fmt::format(", {} behind", behind)));
+                          lag.empty() ? "" : fmt::format(", lag {} s", lag)));
   }
 
   Output& out_;
@@ -198,9 +211,8 @@ Json json_of(const std::vector<Trouble>& troubles) {
     list.push_back(
         {{"problem", trouble.kind.name},
          {"severity", to_string(trouble.kind.severity)},
-         {"urgent", trouble.urgent()},
          {"time", trouble.time_us == 0 ? Json() : Json(reader::format_utc_time(trouble.time_us))},
-         {"what", trouble.what},
+         {"message", trouble.what},
          {"advice", trouble.advice}});
   }
   return list;
@@ -227,8 +239,15 @@ int run(Context& context, const StatusOptions& options) {
     return all;
   };
   if (context.json()) {
-    Json json{{"troubles", json_of(troubles)}};
-    for (const auto& [name, lines] : parts()) json[name] = part_json(lines);
+    const auto& replicator = survey->replicator;
+    Json json;
+    json["problems"] = json_of(troubles);
+    json["daemon"] = daemon ? daemon_status_json(*daemon) : Json();
+    json["daemon_error"] = daemon ? Json() : Json(daemon.error());
+    json["journal"] = journal_status_json(journal_lines(survey->journal_dir));
+    json["history"] = history ? history_status_json(*history) : Json();
+    json["history_error"] = history ? Json() : Json(history.error().message);
+    json["replication"] = replicator ? replication_status_json(*replicator) : Json();
     context.out.write(json_line(json));
   } else if (options.all) {
     write_troubles(context.out, troubles, survey->denied.empty(), ~std::size_t{0});

@@ -2,38 +2,20 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <filesystem>
 #include <memory>
 
 #include "daemon/host/config/quota.hh"
-#include "protocol/escape.hh"
 #include "tools/vxs/permission.hh"
 #include "tools/vxs/state_place.hh"
 
 namespace vxs::tools {
 namespace {
 
-/// Of "dom5 dom7 and 3 more".
-std::vector<DomId> domids_in(std::string_view text) {
-  constexpr std::string_view kPrefix = "dom";
-  std::vector<DomId> domids;
-  while (text.starts_with(kPrefix)) {
-    text.remove_prefix(kPrefix.size());
-    const std::size_t end = std::min(text.find(' '), text.size());
-    DomId domid = 0;
-    if (std::from_chars(text.data(), text.data() + end, domid).ec != std::errc()) break;
-    domids.push_back(domid);
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
-  return domids;
-}
-
 std::vector<StoppedDomain> find_stopped(const std::string& socket, const DaemonStatus& daemon) {
   std::vector<StoppedDomain> domains;
-  for (const DomId domid : domids_in(told(daemon, "stopped-by-quota"))) {
+  for (const DomId domid : parse_domain_list(told(daemon, "quota-exceeded-domains"))) {
     const auto uses = ask_domain_uses(socket, domid);
     if (!uses || uses->empty()) continue;  // it is gone
     StoppedDomain domain{.domid = domid, .name = ask_domain_name(socket, domid), .stopped = {}};
@@ -51,18 +33,15 @@ std::vector<StoppedDomain> find_stopped(const std::string& socket, const DaemonS
 /// With what only both of them know: how many records etcd lacks.
 std::optional<DaemonStatus> ask_replicator(const std::string& socket, const DaemonStatus* daemon) {
   auto lines = read_replicator_status(socket);
-  if (!lines || daemon == nullptr || told(*lines, "behind").empty()) return lines;
+  if (!lines || daemon == nullptr || told(*lines, "lag-seconds").empty()) return lines;
   const std::uint64_t here = told_number(*daemon, "seq"), there = told_number(*lines, "seq");
-  lines->emplace_back("records behind", std::to_string(here > there ? here - there : 0));
+  lines->emplace_back("lag-records", std::to_string(here > there ? here - there : 0));
   return lines;
 }
 
 }  // namespace
 
-std::string StoppedDomain::label() const {
-  return name.empty() ? fmt::format("domain {}", domid)
-                      : fmt::format("{} (domain {})", protocol::escaped(name), domid);
-}
+std::string StoppedDomain::label() const { return domain_label(domid, name); }
 
 Files count_files(const std::string& directory, std::string_view prefix, std::string_view suffix) {
   Files files;

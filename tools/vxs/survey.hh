@@ -22,7 +22,7 @@ struct StoppedDomain {
   std::uint64_t domid = 0;
   std::string name;               ///< any bytes; "": it has none
   std::vector<Resource> stopped;  ///< what the limits were of
-  /// "web1 (domain 7)", or "domain 7".
+  /// "web1 (dom7)", or "dom7".
   [[nodiscard]] std::string label() const;
 };
 

@@ -5,13 +5,15 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "store/byte_size.hh"
 #include "store/history_reader/moment.hh"
 #include "tools/vxs/state_place.hh"
 
 namespace vxs::tools {
 namespace {
 
-constexpr std::uint64_t kMib = 1U << 20U;
+using store::format_size;
+
 constexpr double kMaxReplicationLagSeconds = 60;
 
 /// An entry of kProblemKinds, selected by name. An unknown name does not compile.
@@ -23,10 +25,6 @@ struct KnownProblem {
 
 std::string whole_seconds(std::int64_t time_us) {
   return reader::format_local_time(time_us / 1'000'000 * 1'000'000);
-}
-
-std::string count_of(std::uint64_t count, std::string_view noun) {
-  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
 }
 
 std::int64_t status_time(const DaemonStatus& daemon, std::string_view key) {
@@ -72,8 +70,8 @@ class TroubleFinder {
   void check_down(const std::string& error) {
     if (error == another_daemon_at(survey_.location.socket)) {
       add("daemon-down", error + ".",
-          "The host has a store, but no history is written. To change to vxenstored, with "
-          "all clients and guests: vxenstored-enable.");
+          "Xenstore works, but no history is recorded. Run `vxenstored-enable` to switch to "
+          "vxenstored without disconnecting clients or guests.");
     } else if (is_unresponsive_error(error, survey_.location.socket)) {
       add("daemon-down", error + ".",
           "The daemon or its supervisor is running, and stopping it would disconnect all clients. "
@@ -82,8 +80,8 @@ class TroubleFinder {
     } else {
       add("daemon-down", error + ".",
           "Xenstore requests block or fail until the daemon is back; guests keep running. See "
-          "`journalctl -t xenstored`. If no daemon is running: systemctl start xenstored; on "
-          "Debian: systemctl restart xen.");
+          "`journalctl -t xenstored`. If no daemon is running, run `systemctl start xenstored` (on "
+          "Debian, `systemctl restart xen`).");
     }
   }
 
@@ -92,9 +90,10 @@ class TroubleFinder {
     if (!is_recent(crashes.last_us)) return;
     const std::string last = fmt::format("{} ({})", whole_seconds(crashes.last_us), crashes.cause);
     add("daemon-crashed",
-        crashes.series == 1 ? fmt::format("The daemon crashed at {}.", last)
-                            : fmt::format("The daemon crashed {} times since {}, last at {}.",
-                                          crashes.series, whole_seconds(crashes.first_us), last),
+        crashes.series == 1
+            ? fmt::format("The daemon crashed at {}.", last)
+            : fmt::format("The daemon crashed {} times since {}, most recently at {}.",
+                          crashes.series, whole_seconds(crashes.first_us), last),
         fmt::format("{} Find the cause with `journalctl -t xenstored`, and attach the output of "
                     "`vxs report` to a bug report.",
                     survey_.daemon ? "It has been restarted."
@@ -112,7 +111,7 @@ class TroubleFinder {
                     told_number(daemon, "host-ring-domid"), whole_seconds(since_us),
                     told(daemon, "host-ring-cause")),
         fmt::format("Its kernel cannot use Xenstore, so its backends cannot connect devices. {}",
-                    state == "frozen"
+                    state == "disabled"
                         ? "The ring stays disabled until the kernel resets it; restarting the "
                           "daemon does not help. Save the output of `dmesg` and `vxs report`, then "
                           "reboot the host."
@@ -163,7 +162,7 @@ class TroubleFinder {
     std::string advice;
     if (domid != survey_.location.control_domid && domid != survey_.location.store_domid) {
       advice = fmt::format(
-          "Domain {0} exceeded its memory quota. Check `vxs quota {0}`, raise `memory` in the "
+          "dom{0} exceeded its memory quota. Check `vxs quota {0}`, raise `memory` in the "
           "[quota] section of the configuration, and re-attach devices that did not connect.",
           domid);
     } else if (watcher.find("(pid ") != std::string_view::npos) {
@@ -174,8 +173,8 @@ class TroubleFinder {
           "not connect.";
     }
     add("events-missed",
-        fmt::format("{} could not be delivered, last at {} to {}.", count_of(count, "watch event"),
-                    whole_seconds(time_us), watcher),
+        fmt::format("{} could not be delivered, most recently at {} to {}.",
+                    count_of(count, "watch event"), whole_seconds(time_us), watcher),
         std::move(advice), time_us);
     troubles_.back().labels = {{"watchers", watchers}};
   }
@@ -185,7 +184,7 @@ class TroubleFinder {
     const std::int64_t time_us = status_time(daemon, "event-flood-time-us");
     if (count == 0 || !is_recent(time_us)) return;
     add("event-flood",
-        fmt::format("Domain {} flooded {} with watch events at {} ({} in total).",
+        fmt::format("dom{} flooded {} with watch events at {} ({} in total).",
                     told_number(daemon, "event-flood-domid"), told(daemon, "event-flood-watcher"),
                     whole_seconds(time_us), count_of(count, "flood")),
         "Only the events that this guest caused were coalesced. Run `vxs top` to see what it "
@@ -195,28 +194,30 @@ class TroubleFinder {
 
   void look_at_journal(const DaemonStatus& daemon) {
     const std::uint64_t bytes = told_number(daemon, "journal-bytes");
-    const std::uint64_t budget = told_number(daemon, "journal-budget");
+    const std::uint64_t budget = told_number(daemon, "journal-limit-bytes");
     const store::Space& space = survey_.journal_space;
     if (told(daemon, "journal") == "failing") {
       add("journal-failing",
-          fmt::format("Every write is refused: the journal in {} takes none.", survey_.journal_dir),
-          "Reads go on. If its disk is full, make room there; if `vxs fsck` finds damage, the "
-          "daemon's log says how to go on.");
+          fmt::format("All writes are rejected: cannot write the journal in {}.",
+                      survey_.journal_dir),
+          "Reads still work. If the filesystem is full, free some space. If `vxs fsck` reports "
+          "corruption, see `journalctl -t xenstored` for recovery instructions.");
     }
     if (space.total != 0 && space.free + bytes < budget) {
       add("journal-disk-low",
-          fmt::format("The journal lacks room: the file system of {} has {} MiB free.",
-                      survey_.journal_dir, space.free / kMib),
-          fmt::format("It may grow by {} MiB, and without room every write is refused. Make room "
-                      "there.",
-                      (budget - bytes) / kMib));
+          fmt::format("Low disk space for the journal: {} free in {}.", format_size(space.free),
+                      survey_.journal_dir),
+          fmt::format("The journal may grow by another {}, and all writes are rejected if the "
+                      "filesystem fills up. Free some disk space.",
+                      format_size(budget - bytes)));
     }
     if (budget != 0 && bytes > budget / 4 * 3) {
       add("journal-nearly-full",
-          fmt::format("The journal is nearly full: {} of {} MiB. Guests that write much wait.",
-                      bytes / kMib, budget / kMib),
-          "It empties when history has caught up. If that lasts: journal-budget-mib in the "
-          "configuration.");
+          fmt::format(
+              "The journal is nearly full ({} of {}). Guests that write heavily are throttled.",
+              format_size(bytes), format_size(budget)),
+          "The journal shrinks when the history catches up. If the problem persists, raise "
+          "journal-max-size in the configuration.");
     }
   }
 
@@ -224,34 +225,35 @@ class TroubleFinder {
     const std::string_view state = told(daemon, "history");
     const std::string& directory = survey_.location.history_dir;
     const store::Space& space = survey_.history_space;
-    const std::uint64_t kept = told_number(daemon, "history-keeps-free");
-    if (state == "resting") {
+    const std::uint64_t kept = told_number(daemon, "history-min-free-bytes");
+    if (state == "suspended") {
       add("history-not-written",
-          fmt::format("History is not written: the file system of {} is nearly full.", directory),
-          fmt::format(
-              "Xenstore is unaffected. Only {} MiB are free, and keep-free reserves {} MiB. "
-              "Free some disk space; the history then resumes automatically.",
-              space.free / kMib, kept / kMib));
-    } else if (state == "failing" || state == "cannot be written") {
-      add("history-not-written", fmt::format("History is not written: {} has an error.", directory),
+          fmt::format("The history is suspended: low disk space in {}.", directory),
+          fmt::format("Xenstore is unaffected. Free space is {}, and keep-free reserves {}. "
+                      "Free some disk space; the history then resumes automatically.",
+                      format_size(space.free), format_size(kept)));
+    } else if (state == "failing" || state == "unavailable") {
+      add("history-not-written", fmt::format("The history in {} cannot be written.", directory),
           "Xenstore is unaffected. See `journalctl -t xenstored` for the error.");
-    } else if (state.starts_with("ended the daemon")) {
-      add("history-not-written", "History is not written: it crashed the daemon several times.",
+    } else if (state == "crashed") {
+      add("history-not-written",
+          "The history is disabled because it repeatedly crashed the daemon.",
           fmt::format("Xenstore is unaffected. Please report this with the daemon's log and {}. "
                       "The history is enabled again after a graceful restart or an upgrade.",
                       directory));
     } else if (state == "ok" && space.total != 0 && space.free < 2 * kept) {
       add("history-disk-low",
-          fmt::format("History will rest soon: the file system of {} has {} MiB free.", directory,
-                      space.free / kMib),
-          fmt::format("It leaves {} MiB to others (keep-free). Make room there.", kept / kMib));
+          fmt::format("Low disk space for the history: {} free in {}.", format_size(space.free),
+                      directory),
+          fmt::format("The history is suspended when free space falls to {} (keep-free). Free some "
+                      "disk space.",
+                      format_size(kept)));
     }
-    const std::string_view beyond = told(daemon, "history-beyond-share");
+    const std::string_view beyond = told(daemon, "history-over-quota-domains");
     if (!beyond.empty() && beyond != "none") {
-      add("history-quota-exceeded",
-          fmt::format("More than their share of the history was written by {}.", beyond),
-          "Their values are left out of it. `vxs top` says who writes what; guest-daily-mib in "
-          "[history] gives guests more.");
+      add("history-quota-exceeded", fmt::format("The history quota was exceeded by {}.", beyond),
+          "Values written over the quota are omitted from the history. Run `vxs top` to see the "
+          "writes, or raise guest-rate in the [history] section of the configuration.");
     }
   }
 
@@ -262,12 +264,13 @@ class TroubleFinder {
           "Start the daemon with vxenstored.service, or as `vxenstored-supervise -- vxenstored -N "
           "…`.");
     }
-    if (const auto kept = told_number(daemon, "poison-bundles"); kept != 0) {
+    if (const auto kept = told_number(daemon, "poison-requests"); kept != 0) {
       add("poison-requests",
-          fmt::format("Requests that killed the daemon until it refused them: {}.", kept),
-          fmt::format(
-              "Please report them. Each is a file: {} is the newest. Remove what was reported.",
-              told(daemon, "poison-newest")));
+          fmt::format("{} repeatedly crashed the daemon and had to be rejected.",
+                      count_of(kept, "request")),
+          fmt::format("Each request is saved in a file; the latest is {}. Attach the files to a "
+                      "bug report, then delete them.",
+                      told(daemon, "poison-request-file")));
     }
   }
 
@@ -276,17 +279,18 @@ class TroubleFinder {
     const std::string_view error = told(*survey_.replicator, "error");
     const std::string_view etcd = told(*survey_.replicator, "etcd");
     if (!error.empty()) {
-      add("replication-behind", fmt::format("Nothing is copied to etcd: {}.", error),
-          "systemctl status vxenstored-replicate vxenstored-shared");
+      add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", error),
+          "Check that it is running, and see its log: `systemctl status vxenstored-replicate "
+          "vxenstored-ha`.");
     } else if (etcd.starts_with("no quorum")) {
-      add("replication-no-quorum", fmt::format("Nothing is copied to etcd: {}.", etcd),
-          "Clients of a shared store wait until etcd answers again.");
+      add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
+          "Requests to an HA store block until etcd has a quorum again. Check the health of etcd.");
     } else if (!etcd.empty() && etcd != "ok") {
-      add("replication-behind", fmt::format("Nothing is copied to etcd: {}.", etcd),
+      add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Replication resumes automatically once that error is resolved.");
-    } else if (const std::string lag(told(*survey_.replicator, "behind"));
+    } else if (const std::string lag(told(*survey_.replicator, "lag-seconds"));
                std::strtod(lag.c_str(), nullptr) > kMaxReplicationLagSeconds) {
-      add("replication-behind", fmt::format("The copy in etcd is {} behind.", lag),
+      add("replication-lagging", fmt::format("Replication to etcd lags by {} s.", lag),
           "If this host fails, its latest changes are lost. Check the health of etcd and the "
           "log of vxenstored-replicate.");
     }
@@ -297,11 +301,8 @@ class TroubleFinder {
       const Resource& latest = *std::ranges::max_element(domain.stopped, {}, &Resource::refused_us);
       const auto last_us = static_cast<std::int64_t>(latest.refused_us);
       if (!is_recent(last_us)) continue;
-      add("guest-quota-exceeded",
-          fmt::format("{} was stopped by its limit of {} ({}), {} times, last at {}.",
-                      domain.label(), latest.name, latest.limit, latest.refused,
-                      whole_seconds(last_us)),
-          fmt::format("`vxs quota {}` says what it uses.", domain.domid), last_us);
+      add("guest-quota-exceeded", format_quota_exceeded(domain.label(), latest) + ".",
+          fmt::format("Run `vxs quota {}` to see its usage.", domain.domid), last_us);
       troubles_.back().labels = {
           {"domid", std::to_string(domain.domid)}, {"name", domain.name}, {"quota", latest.name}};
     }
@@ -312,6 +313,10 @@ class TroubleFinder {
 };
 
 }  // namespace
+
+std::string count_of(std::uint64_t count, std::string_view noun) {
+  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
+}
 
 std::string_view to_string(Severity severity) {
   constexpr std::array<std::string_view, 3> kNames{"critical", "warning", "info"};

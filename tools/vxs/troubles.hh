@@ -45,7 +45,7 @@ inline constexpr std::array kProblemKinds{
     ProblemKind{"history-disk-low", Severity::kWarning},
     ProblemKind{"unsupervised", Severity::kWarning},
     ProblemKind{"poison-requests", Severity::kWarning},
-    ProblemKind{"replication-behind", Severity::kWarning},
+    ProblemKind{"replication-lagging", Severity::kWarning},
     ProblemKind{"history-quota-exceeded", Severity::kInfo},
     ProblemKind{"guest-quota-exceeded", Severity::kInfo},
 };
@@ -69,5 +69,8 @@ struct Trouble {
 
 /// The most severe first.
 [[nodiscard]] std::vector<Trouble> find_troubles(const Survey& survey);
+
+/// Returns "1 node" or "2 nodes". The plural of `noun` must be formed with "s".
+[[nodiscard]] std::string count_of(std::uint64_t count, std::string_view noun);
 
 }  // namespace vxs::tools

@@ -52,7 +52,7 @@ tl::expected<void, std::string> bring_up_to_date(const std::string& repository) 
     const auto status = ask_daemon(socket, kPatience);  // the question makes it publish
     if (!status) return tl::make_unexpected(status.error());
     if (!is_same(told(*status, "history-repository"), repository)) return {};
-    if (!wanted) wanted = told_number(*status, "safe-seq");
+    if (!wanted) wanted = told_number(*status, "durable-seq");
     const Seq there = told_number(*status, "history-seq");
     if (there >= *wanted) return {};
     const std::string_view state = told(*status, "history");

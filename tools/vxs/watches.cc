@@ -85,7 +85,7 @@ tl::expected<std::vector<Watcher>, std::string> ask_watchers(const std::string& 
   return watchers;
 }
 
-/// "xl[812]", "web1/7", "kernel dom0".
+/// "xl[812]", "web1 (dom7)", "dom0 kernel".
 void add_names(std::vector<Watcher>& watchers, xs_handle* store) {
   std::map<DomId, std::string> names;
   for (Watcher& watcher : watchers) {
@@ -94,7 +94,7 @@ void add_names(std::vector<Watcher>& watchers, xs_handle* store) {
       continue;
     }
     if (watcher.domid == 0) {
-      watcher.who = "kernel dom0";
+      watcher.who = "dom0 kernel";
       continue;
     }
     const auto [name, is_new] = names.try_emplace(watcher.domid);
@@ -119,13 +119,13 @@ void print_line(Output& out, const Watcher& watcher) {
 
 Json watcher_json(const Watcher& watcher) {
   Json json;
-  add_bytes(json, "who", watcher.who);
+  add_bytes(json, "client", watcher.who);
   json["connection"] = watcher.connection;
   json["domid"] = watcher.domid;
   json["pid"] = watcher.pid == 0 ? Json() : Json(watcher.pid);
   json["path"] = watcher.path;
   add_bytes(json, "token", watcher.token);
-  json["hears"] = watcher.is_below ? "removal" : "changes";
+  json["triggers_on"] = watcher.is_below ? "removal" : "change";
   json["delivered"] = watcher.sent;
   json["merged"] = watcher.merged;
   json["coalesced"] = watcher.coalesced;
@@ -150,20 +150,21 @@ int run(Context& context, const WatchesOptions& options) {
   if (!place->vm.empty()) {
     const std::string home = find_home(store->get(), place->vm);
     if (home.empty()) {
-      return report(context, {reader::ReadError::Kind::kNotFound, "there is no VM " + place->vm});
+      return report(context, {reader::ReadError::Kind::kNotFound,
+                              fmt::format("no running VM matches '{}'", place->vm)});
     }
     path = home + place->path;
   }
   auto watchers = ask_watchers(location->socket, path);
   if (!watchers) return fail(watchers.error());
   if (watchers->empty()) {
-    return report(context, {reader::ReadError::Kind::kNotFound, "nobody watches " + path});
+    return report(context, {reader::ReadError::Kind::kNotFound, "no watches match " + path});
   }
   add_names(*watchers, store->get());
   if (!context.json()) {
     Line(context.out)
         .write(Colour::kBold,
-               "who                   events  merged coalesced dropped  unread  path and token");
+               "CLIENT                 EVENTS  MERGED COALESCED DROPPED  UNREAD  PATH  TOKEN");
     context.out.write("\n");
   }
   bool is_below = false;
@@ -172,7 +173,8 @@ int run(Context& context, const WatchesOptions& options) {
       context.out.write(json_line(watcher_json(watcher)));
       continue;
     }
-    if (watcher.is_below && !is_below) context.out.write("only if it is removed:\n");
+    if (watcher.is_below && !is_below)
+      context.out.write("Watches on descendants (fire only if the node is removed):\n");
     is_below = watcher.is_below;
     print_line(context.out, watcher);
   }

@@ -281,7 +281,7 @@ TEST_F(QuotaTest, VxsQuota_SaysWhatStoppedWhom) {
   (void)watch(guest, "w", "1");
   (void)watch(guest, "w", "2");
   const std::string text = control({"vxs-quota", "5"});
-  EXPECT_THAT(text, testing::StartsWith("domid 5\nlimited 1\npaused\ncredits 5\n"));
+  EXPECT_THAT(text, testing::StartsWith("domid 5\nlimited 1\nthrottled\ncredits 5\n"));
   EXPECT_THAT(text, HasSubstr("\nwatches 1 1 1 1 " + std::to_string(clock.now_us)));
   for (DomId domid = 6; domid < 30; ++domid) (void)make_guest(domid);
   std::set<std::string> seen;

@@ -46,7 +46,7 @@ function useTroubles(isWanted) {
     async function look() {
       try {
         if (document.hidden) return;
-        for await (const row of ask('status')) if (row.troubles) setTroubles(row.troubles.filter((each) => each.severity !== 'info'));
+        for await (const row of ask('status')) if (row.problems) setTroubles(row.problems.filter((each) => each.severity !== 'info'));
       } catch {
         // follow() tells of a server that is gone.
       }
@@ -109,14 +109,14 @@ function App() {
   }, [view]);
   const conflicts = useAnswer(isDrawn || route.view === 'conflicts' ? 'conflicts' : null);
   const troubles = useTroubles(state === 'live' && !isCopy());
-  const whileLive = isCopy() ? 'copy' : troubles.some((each) => each.urgent) ? 'trouble' : 'live';
+  const whileLive = isCopy() ? 'copy' : troubles.some((each) => each.severity === 'critical') ? 'trouble' : 'live';
   if (state === 'refused') return html`<${Refused} />`;
   const View = components[views[view]];
   const { change, ...fields } = route.fields;
   return html`
     <${Top} view=${view} route=${route} state=${state === 'live' ? whileLive : state} conflicts=${conflicts}
       openHelp=${() => setHelp(true)} />
-    ${troubles.map(({ urgent, what, advice }) => html`<p class=${urgent ? 'note bad' : 'note'} role=${urgent ? 'alert' : 'note'}><b>${what}</b> ${advice}</p>`)}
+    ${troubles.map(({ severity, message, advice }) => html`<p class=${severity === 'critical' ? 'note bad' : 'note'} role=${severity === 'critical' ? 'alert' : 'note'}><b>${message}</b> ${advice}</p>`)}
     ${conflicts.note && html`<p class="note">${conflicts.note}</p>`}
     <main class=${change ? 'has-change' : ''}>
       ${View ? html`<${View} route=${route} conflicts=${conflicts} />` : html`<${Said} error=${components.error} />`}
