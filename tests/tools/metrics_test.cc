@@ -155,10 +155,7 @@ TEST_F(MetricsTest, AServerSaysTheSame) {
   const Outcome second = run_vxs({"metrics", "--listen", fmt::format("127.0.0.1:{}", port)});
   EXPECT_EQ(second.exit_code, 3);
   EXPECT_THAT(second.err, HasSubstr("Address already in use"));
-  // A bare port means 127.0.0.1.
-  EXPECT_THAT(run_vxs({"metrics", "--listen", std::to_string(port)}).err,
-              HasSubstr("Address already in use"));
-  EXPECT_EQ(run_vxs({"metrics", "--listen", "localhost"}).exit_code, 2);
+  EXPECT_EQ(run_vxs({"metrics", "--listen", "9817"}).exit_code, 2);
 }
 
 }  // namespace

@@ -39,7 +39,7 @@ struct Address {
 
 std::optional<Address> parse_address(std::string_view text) {
   const std::size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos) return parse_address(fmt::format("127.0.0.1:{}", text));
+  if (colon == std::string_view::npos) return std::nullopt;
   const auto port = reader::whole_number<std::uint16_t>(text.substr(colon + 1));
   std::string_view host = text.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);

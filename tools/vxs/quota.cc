@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "tools/vxs/commands.hh"
+#include "tools/vxs/daemon_status.hh"
 #include "tools/vxs/domain_use.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/json.hh"

@@ -231,7 +231,7 @@ class TroubleFinder {
           fmt::format("The history is suspended: low disk space in {}.", directory),
           fmt::format("Xenstore is unaffected. Free space is {}, and keep-free reserves {}. "
                       "Free some disk space; the history then resumes automatically.",
-                      format_size(space.free), format_size(kept)));
+                      space.total == 0 ? "unknown" : format_size(space.free), format_size(kept)));
     } else if (state == "failing" || state == "unavailable") {
       add("history-not-written", fmt::format("The history in {} cannot be written.", directory),
           "Xenstore is unaffected. See `journalctl -t xenstored` for the error.");
