@@ -45,7 +45,7 @@ struct DomainIntroduced {
   ConnectionId connection = 0;
   std::uint64_t gfn = 0;  ///< as INTRODUCE said; not used to map (A22)
   std::uint32_t remote_port = 0;
-  std::array<std::uint8_t, 16> handle{};  ///< Xen's UUID, for the history; earlier versions: zero
+  std::array<std::uint8_t, 16> handle{};  ///< Xen's UUID, for the history
   friend bool operator==(const DomainIntroduced&, const DomainIntroduced&) = default;
 };
 
@@ -69,7 +69,7 @@ struct DomainGone {
 struct DomainShutdown {
   DomId domid = 0;
   bool seen = false;
-  /// Xen's SHUTDOWN_*, for the history; earlier versions did not record it.
+  /// Xen's SHUTDOWN_*, for the history. Empty if `seen` is false or the reason is unknown.
   std::optional<std::uint8_t> reason{};
   friend bool operator==(const DomainShutdown&, const DomainShutdown&) = default;
 };

@@ -272,8 +272,7 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
   if (supervisor != nullptr) {
     if (in_daemon_form) process::standard_descriptors_to_null();
     supervisor->ready((*daemon)->room());
-    // Not before: the old program of a live update could be started again, and may be one that does
-    // not know of kept locks.
+    // Until now the live update could fail, and the old daemon would need its own locks again.
     if (trial) keep_locks(*supervisor, *instance);
   } else if (!manager.tell("READY=1")) {
     spdlog::warn("the service manager cannot be told that this daemon is ready, and may end it");

@@ -62,7 +62,7 @@ tl::expected<void, const char*> check_header(const Header& header, std::uint64_t
   if (header.magic != session_layout::kMagic) return tl::make_unexpected("not a session area");
   if (header.version < session_layout::kOldestVersion ||
       header.version > session_layout::kVersion || header.control_size != sizeof(Control)) {
-    return tl::make_unexpected("of another layout");
+    return tl::make_unexpected("unsupported layout version");
   }
   if (header.checksum != session_layout::checksum(header) || header.slots == 0 ||
       header.slots > session_layout::kMaxSlots) {

@@ -139,7 +139,7 @@ struct Control {
   std::int32_t pid;
   std::uint32_t uid;
   std::uint32_t features;
-  std::uint32_t credits_back;  ///< of a ring; always 0 in areas of daemons that did not know it
+  std::uint32_t credits_back;  ///< rings only
   char command[16];
 
   // Given to the kernel; the pointers are those of the process that runs.

@@ -147,6 +147,7 @@ Channel::Received Channel::receive(Message& message) {
   std::memcpy(&head, bytes.data(), sizeof(head));
   if (head.version == 0 || head.name_size > size - sizeof(head)) return Received::kStrange;
   message.type = static_cast<MessageType>(head.type);
+  message.version = head.version;
   message.flags = head.flags;
   message.value = head.value;
   message.more = head.more;

@@ -19,9 +19,6 @@ namespace vxs::supervisor {
 namespace {
 
 constexpr std::chrono::milliseconds kStartPatience{10'000};
-/// An older supervisor starts us beside the daemon that we are to follow, and ends us if that one
-/// goes on.
-constexpr std::chrono::milliseconds kTurnPatience{std::chrono::hours(24)};
 constexpr int kMessagesPerPass = 64;
 /// Between ALIVEs of a start that waits for others. The supervisor's limit for it is not told.
 constexpr std::chrono::seconds kStartInterval{1};
@@ -98,7 +95,7 @@ process::StartResult<std::unique_ptr<Client>> Client::adopt(Inheritance& inherit
 }
 
 process::StartResult<void> Client::receive_inheritance(Inheritance& inheritance) {
-  auto deadline = std::chrono::steady_clock::now() + kStartPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kStartPatience;
   for (;;) {
     Message message;
     switch (channel_.receive(message)) {
@@ -113,12 +110,13 @@ process::StartResult<void> Client::receive_inheritance(Inheritance& inheritance)
         break;
     }
     if (message.type == MessageType::kHello) {
-      take_hello(message);
-      if ((message.flags & kAheadOfTime) != 0) {
-        channel_.queue(Message{.type = MessageType::kPrepared});
-        if (!drain()) return process::start_error("the supervisor died");
-        deadline += kTurnPatience;
+      if (message.version < kProtocolVersion) {
+        return process::start_error(fmt::format(
+            "unsupported supervisor protocol version {} (expected {}): stop the daemon and its "
+            "supervisor, then start the new version",
+            message.version, kProtocolVersion));
       }
+      take_hello(message);
     }
     if (message.type == MessageType::kKept) {
       if (!message.fd) {

@@ -1,4 +1,4 @@
-// What supervisor and daemon say to each other: the protocol, version 1.
+// What supervisor and daemon say to each other: the protocol, version 2.
 //
 // The two share a SOCK_SEQPACKET pair; the daemon finds its end in the environment variable
 // VXENSTORED_SUPERVISOR_FD. One message is one packet: a Head in the byte order of the machine, the
@@ -51,10 +51,6 @@
 // carried out before its end is looked at: so it is the supervisor's receipt that decides which of
 // the two goes on.
 //
-// Supervisors of up to December 2026 are told of the new program twice by their daemons, and start
-// it beside the old one first: HELLO has kAheadOfTime then, the new one answers PREPARED, and all
-// else comes when the old one has ended.
-//
 // A supervisor that goes on for one that died or was renewed (VXENSTORED_SUPERVISOR_ADOPT names its
 // end then) says HELLO only; the daemon answers with KEEP for all it has, with ARGUMENTs
 // and EXEC with kInUse for the program that it is, and READY.
@@ -69,7 +65,7 @@
 
 namespace vxs::supervisor {
 
-inline constexpr std::uint16_t kProtocolVersion = 1;
+inline constexpr std::uint16_t kProtocolVersion = 2;
 inline constexpr const char* kChannelVariable = "VXENSTORED_SUPERVISOR_FD";
 /// A daemon's exit status when its journal lost records that no client was told of. The supervisor
 /// starts it again as after a kill, even if no daemon was ever ready.
@@ -98,7 +94,6 @@ enum class MessageType : std::uint16_t {
   kAccepted = 4,  ///< name, descriptor
   kNumber = 5,    ///< name; value: the number of the kept descriptor here
   kHeld = 6,      ///< all NUMBERs were sent, and all ACCEPTEDs
-  // 7 and 8 were an earlier version's.
   // To the supervisor.
   kReady = 16,     ///< requests are answered; value: so many clients at most are to be accepted at
                    ///< once (0: any number)
@@ -111,7 +106,6 @@ enum class MessageType : std::uint16_t {
                     ///< line. value: microseconds until it has to have taken over; flags: below
   kTakenOver = 33,  ///< of a new program: it changes the state from here on
   kArgument = 34,   ///< name: one word, any bytes but NUL, at most kArgumentMax of them
-  kPrepared = 35,   ///< of a new program that had kAheadOfTime. 36 was an earlier version's.
   // To the supervisor: hot swap.
   kHold = 40,      ///< value 0: accept again
   kHandOver = 41,  ///< name, descriptor
@@ -130,7 +124,7 @@ inline constexpr std::uint16_t kUpdateFailed = 2;
 inline constexpr std::uint16_t kUpdateTimedOut = 4;
 /// EXEC: the program that runs already; use it for the next starts.
 inline constexpr std::uint16_t kInUse = 1;
-/// EXEC: what the new program writes the old one can read. (2 was an earlier version's.)
+/// EXEC: what the new program writes the old one can read.
 inline constexpr std::uint16_t kSameFormats = 4;
 /// The name EXEC's descriptor has on its way; it is not kept under it.
 inline constexpr std::string_view kProgramName = "program";
@@ -141,9 +135,6 @@ inline constexpr std::string_view kRenewalName = "renewal";
 
 /// HELLO: a service manager starts another supervisor, and a new daemon, if this one dies.
 inline constexpr std::uint16_t kManaged = 1;
-/// HELLO, of an earlier version's supervisor: the old program of a live update serves still; what
-/// is kept, and START, come when it has ended. (2 was that version's, too.)
-inline constexpr std::uint16_t kAheadOfTime = 4;
 
 struct Message {
   MessageType type{};
@@ -151,7 +142,8 @@ struct Message {
   std::uint64_t value = 0;
   std::uint64_t more = 0;
   std::string name{};
-  process::Descriptor fd{};  ///< received ones only; close-on-exec
+  process::Descriptor fd{};                  ///< received ones only; close-on-exec
+  std::uint16_t version = kProtocolVersion;  ///< the sender's; ignored when sending
 };
 
 /// A descriptor with the name under which it is kept.

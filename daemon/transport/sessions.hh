@@ -29,7 +29,7 @@
 
 namespace vxs::daemon {
 
-/// The area's name at the supervisor. Daemons of earlier versions look for it, too.
+/// The area's name at the supervisor.
 inline constexpr const char* kSessionAreaName = "wire-area";
 
 /// One thread.

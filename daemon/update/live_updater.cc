@@ -85,6 +85,12 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
         "and start the new one instead.",
         note->session_area < kOwnElfNote.session_area ? "an older" : "a newer"));
   }
+  if (note->protocol < kOwnElfNote.protocol) {
+    return tl::unexpected(fmt::format(
+        "The file uses supervisor protocol version {}, but the running daemon uses version {}. "
+        "Stop the daemon and start the new binary instead.",
+        note->protocol, kOwnElfNote.protocol));
+  }
   if (auto may = hooks_.may_update(); !may) return may;
   order_ = order;
   program_ = std::move(program);

@@ -48,9 +48,9 @@ void drop_checkpoint(Env& env, const CheckpointPlace& place, Seq seq);
                                               const SystemState& system = {});
 
 /// Loads one file into `tree` and `system` (bulk: 600k nodes well below one second). Every byte is
-/// checked (CRC32C per block, structure); what they held goes. A file of a daemon that had no state
-/// beside the tree gives an empty `system`. A damaged file gives kDamaged and leaves both as they
-/// were; a section that may not be skipped kNewerVersion.
+/// checked (CRC32C per block, structure); what they held goes. A file without system state
+/// gives an empty `system`. A damaged file gives kDamaged and leaves both as they
+/// were; a section that may not be skipped kUnsupportedVersion.
 [[nodiscard]] tl::expected<CheckpointMeta, JournalError> load_checkpoint(
     Env& env, const std::string& path, PermTable& perms, Tree& tree, SystemState& system);
 /// The tree alone; the rest is checked all the same.

@@ -40,7 +40,7 @@ HeaderState decode_checkpoint_header(std::string_view bytes, CheckpointMeta& out
       load_le<std::uint32_t>(p + kCrcAt) != crc32c(0, p, kCrcAt)) {
     return HeaderState::kBad;
   }
-  if (load_le<std::uint32_t>(p + 8) > kCheckpointVersion) return HeaderState::kNewerVersion;
+  if (load_le<std::uint32_t>(p + 8) != kCheckpointVersion) return HeaderState::kUnsupportedVersion;
   if (load_le<std::uint32_t>(p + 12) != kCheckpointHeaderBytes) return HeaderState::kBad;
   out.seq = load_le<std::uint64_t>(p + 16);
   out.time_us = load_le<std::int64_t>(p + 24);

@@ -165,9 +165,8 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
   switch (decode_checkpoint_header(head, meta)) {
     case HeaderState::kGood:
       break;
-    case HeaderState::kNewerVersion:
-      return tl::unexpected(JournalError{JournalError::Kind::kNewerVersion, 0,
-                                         path + ": the format version is unknown"});
+    case HeaderState::kUnsupportedVersion:
+      return unsupported_format(path, "unsupported checkpoint format version");
     default:
       return damaged(path, 0, "the header is damaged");
   }
@@ -195,9 +194,8 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
     const bool end = header.section == static_cast<std::uint16_t>(Section::kEnd);
     switch (visit(header, payload)) {
       case BlockUse::kUnknown:
-        return tl::unexpected(
-            JournalError{JournalError::Kind::kNewerVersion, 0,
-                         path + ": section " + std::to_string(header.section) + " is unknown"});
+        return unsupported_format(
+            path, "unsupported checkpoint section " + std::to_string(header.section));
       case BlockUse::kMalformed:
         return damaged(path, offset, "a block's contents make no state");
       case BlockUse::kTaken:

@@ -16,7 +16,7 @@ enum class BlockUse : std::uint8_t {
 };
 using BlockVisitor = std::function<BlockUse(const BlockHeader& header, std::string_view payload)>;
 
-/// Shows every block, the end block last. Errors: kIo, kDamaged, kNewerVersion.
+/// Shows every block, the end block last. Errors: kIo, kDamaged, kUnsupportedVersion.
 [[nodiscard]] tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env,
                                                                          const std::string& path,
                                                                          const BlockVisitor& visit);

@@ -81,7 +81,8 @@ HeaderState decode_identity(std::string_view page, SegmentIdentity& out) {
       load_le<std::uint32_t>(p + kIdentityCrcAt) != crc32c(0, p, kIdentityCrcAt)) {
     return HeaderState::kBad;
   }
-  if (load_le<std::uint32_t>(p + kVersionAt) > kJournalVersion) return HeaderState::kNewerVersion;
+  out.version = load_le<std::uint32_t>(p + kVersionAt);
+  if (out.version != kJournalVersion) return HeaderState::kUnsupportedVersion;
   const auto kind = load_le<std::uint32_t>(p + kKindAt);
   const auto durability = load_le<std::uint32_t>(p + kDurabilityAt);
   if (kind < 1 || kind > 2 || durability > 3 ||

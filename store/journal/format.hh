@@ -28,7 +28,7 @@ void store_le(char* at, T value) noexcept {
   std::memcpy(at, &value, sizeof value);
 }
 
-/// The version that is written. Older ones are read too, by the field numbers of record.proto.
+/// The only segment format version that this build reads and writes.
 inline constexpr std::uint32_t kJournalVersion = 3;
 inline constexpr std::size_t kSegmentHeaderBytes = 4096;
 inline constexpr std::size_t kIdentityBytes = 256;
@@ -51,6 +51,8 @@ enum class SegmentKind : std::uint32_t {
 
 /// Block A of the header page: what the segment is. Written when the file is made.
 struct SegmentIdentity {
+  /// Set by decode_identity(), even if unsupported. encode_identity() writes kJournalVersion.
+  std::uint32_t version = kJournalVersion;
   std::uint64_t number = 0;
   std::uint64_t nonce = 0;
   std::uint64_t incarnation = 0;  ///< counts the daemon's starts
@@ -75,7 +77,7 @@ struct SegmentOpening {
 [[nodiscard]] std::string encode_identity(const SegmentIdentity& identity);
 [[nodiscard]] std::string encode_opening(const SegmentOpening& opening, std::uint32_t seed);
 
-enum class HeaderState : std::uint8_t { kGood, kZero, kBad, kNewerVersion };
+enum class HeaderState : std::uint8_t { kGood, kZero, kBad, kUnsupportedVersion };
 /// Both take the whole header page (or what there is of it).
 [[nodiscard]] HeaderState decode_identity(std::string_view page, SegmentIdentity& out);
 [[nodiscard]] HeaderState decode_opening(std::string_view page, std::uint32_t seed,

@@ -124,10 +124,20 @@ struct RecoveryReport {
 
 /// Why a journal cannot be opened. kDamaged: records that were safe are damaged.
 struct JournalError {
-  enum class Kind : std::uint8_t { kIo, kDamaged, kNewerVersion } kind = Kind::kIo;
+  enum class Kind : std::uint8_t { kIo, kDamaged, kUnsupportedVersion } kind = Kind::kIo;
   int code = 0;         ///< errno for kIo
   std::string message;  ///< says file, offset, what is wrong and what to do
 };
+/// Returns the error for a journal or checkpoint file written by an incompatible vxenstored.
+[[nodiscard]] inline tl::unexpected<JournalError> unsupported_format(const std::string& path,
+                                                                     const std::string& cause) {
+  return tl::unexpected(JournalError{
+      JournalError::Kind::kUnsupportedVersion, 0,
+      "cannot read " + path + ": " + cause +
+          ". The file is unchanged. Run the vxenstored version that wrote it, or save the state "
+          "with that version's `vxs export`, move the journal directory away and run `vxs "
+          "import`"});
+}
 [[nodiscard]] inline tl::unexpected<JournalError> io_error(const IoError& error) {
   return tl::unexpected(JournalError{JournalError::Kind::kIo, error.code, error.what});
 }

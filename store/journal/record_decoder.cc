@@ -135,9 +135,7 @@ class RecordDecoder::Parser {
     d_.entries_.clear();
     FieldReader in(bytes);
     while (in.next()) {
-      if (!in.is_bytes()) continue;
-      if (in.field() == 2 && !rights(in.bytes())) return false;
-      if (in.field() == 3 && !entries(in.bytes())) return false;
+      if (in.is_bytes() && in.field() == 3 && !entries(in.bytes())) return false;
     }
     if (!in.ok() || d_.entries_.empty()) return false;
     d_.lists_.push_back(d_.perms_.intern(d_.entries_));
@@ -152,21 +150,6 @@ class RecordDecoder::Parser {
       if (right >> 2 == d_.lives_.size() && !life(in, d_.lives_.emplace_back())) return false;
       protocol::PermEntry& out = d_.entries_.emplace_back(d_.lives_[right >> 2]);
       out.access = static_cast<protocol::Access>(right & 3);
-    }
-    return true;
-  }
-
-  // Format 2.
-  bool rights(std::string_view packed) {
-    EntryReader in(packed);
-    while (!in.done()) {
-      std::uint64_t right = 0;
-      std::uint64_t incarnation = 0;
-      if (!in.varint(right) || !in.varint(incarnation)) return false;
-      protocol::PermEntry& out = d_.entries_.emplace_back();
-      if (!domid(right >> 2, out.domid)) return false;
-      out.access = static_cast<protocol::Access>(right & 3);
-      out.incarnation = incarnation - 1;  // 0: a stale one's
     }
     return true;
   }

@@ -12,14 +12,6 @@ namespace {
 
 using State = FoundSegment::State;
 
-tl::unexpected<JournalError> newer_version(const std::string& path, const std::string& what) {
-  return tl::unexpected(
-      JournalError{JournalError::Kind::kNewerVersion, 0,
-                   path + ": " + what +
-                       "; it was written by a newer vxenstored: start that one, or move the "
-                       "journal away"});
-}
-
 }  // namespace
 
 Recovery::Recovery(Env& env, const JournalOptions& options, PermTable& perms, Tree& tree,
@@ -58,8 +50,11 @@ tl::expected<void, JournalError> Recovery::run() {
   verdicts_.resize(survey_.segments.size());
   for (std::size_t i = 0; i < survey_.segments.size(); ++i) {
     const FoundSegment& segment = survey_.segments[i];
-    if (segment.state == State::kNewerVersion) {
-      return newer_version(segment.path, "the format version is unknown");
+    if (segment.state == State::kUnsupportedVersion) {
+      return unsupported_format(segment.path, "unsupported journal format version " +
+                                                  std::to_string(segment.identity.version) +
+                                                  " (expected " + std::to_string(kJournalVersion) +
+                                                  ")");
     }
     verdicts_[i].remove = segment.state == State::kUnused;
     verdicts_[i].keep = segment.file_bytes;
@@ -399,8 +394,9 @@ tl::expected<bool, JournalError> Recovery::take(const FoundSegment& segment, con
     set_damage(segment.path, at, "the record cannot be decoded");
     return false;
   } else if ((frame.flags & kFrameMaySkip) == 0) {
-    return newer_version(segment.path, "record " + std::to_string(frame.seq) + " has type " +
-                                           std::to_string(frame.type));
+    return unsupported_format(segment.path, "record #" + std::to_string(frame.seq) +
+                                                " has unsupported type " +
+                                                std::to_string(frame.type));
   }
   replayed_bytes_ += frame.bytes;
   ++expected_;

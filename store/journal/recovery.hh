@@ -20,8 +20,8 @@ class Recovery {
   Recovery(Env& env, const JournalOptions& options, PermTable& perms, Tree& tree,
            RecoveryReport& report, const ReplayHook& replay);
 
-  /// kIo and kNewerVersion, and an end of everything: nothing can be said about the state. Damage
-  /// is no error here: see damage().
+  /// kIo and kUnsupportedVersion, and an end of everything: nothing can be said about the state.
+  /// Damage is no error here: see damage().
   [[nodiscard]] tl::expected<void, JournalError> run();
 
   /// Set: `tree` is the state up to last_seq(), and safe records after it cannot be read.

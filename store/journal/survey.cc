@@ -61,8 +61,8 @@ IoResult<void> read_header(Env& env, FoundSegment& segment) {
   segment.published = decode_published(*page);
 
   switch (decode_identity(*page, segment.identity)) {
-    case HeaderState::kNewerVersion:
-      segment.state = State::kNewerVersion;
+    case HeaderState::kUnsupportedVersion:
+      segment.state = State::kUnsupportedVersion;
       return {};
     case HeaderState::kZero:
     case HeaderState::kBad: {

@@ -19,7 +19,7 @@ struct FoundSegment {
     kActive,  ///< holds, or may hold, records
     kUnused,  ///< prepared ahead and never begun
     kBad,     ///< holds something, but its header cannot be read
-    kNewerVersion,
+    kUnsupportedVersion,
   } state = State::kActive;
   SegmentIdentity identity;  ///< kActive
   SegmentOpening opening;    ///< kActive; inferred from the first record where the block is bad

@@ -234,7 +234,7 @@ TEST(Listener, TakesTheSocketThatThePathLeadsTo) {
   EXPECT_EQ(taken.file, process::SocketFile()) << "clients do not reach it";
 }
 
-// The C daemon, and an older vxenstored, leave a socket that does not say which file is its own.
+// The C daemon leaves a socket that does not say which file is its own.
 TEST(Listener, Bug_ASocketWithoutFileIsReachedOnlyIfItAnswersAtThePath) {
   const TempDir dir;
   config::Config config;

@@ -140,6 +140,8 @@ TEST_F(LiveUpdateRefused, H5_AVxenstoredOfAnotherTime) {
   };
   expect_refusal({copy_with("old-state", [](Note& note) { --note.state_format; })},
                  "The file is an older vxenstored: it knows state of format");
+  expect_refusal({copy_with("old-protocol", [](Note& note) { --note.protocol; })},
+                 "The file uses supervisor protocol version 1");
   expect_refusal({copy_with("older", [](Note& note) { --note.session_area; })},
                  "The file is an older vxenstored: it cannot take up the connections of this one.");
   expect_refusal(

@@ -219,7 +219,7 @@ TEST(SessionAreaAdopt, RefusesADamagedHeader) {
   EXPECT_THAT(why_not(area->fd()), HasSubstr("not a session area"));
   raw.header() = good;
   raw.header().version = session_layout::kVersion + 1;
-  EXPECT_THAT(why_not(area->fd()), HasSubstr("another layout"));
+  EXPECT_THAT(why_not(area->fd()), HasSubstr("unsupported layout version"));
   raw.header() = good;
   raw.header().slots += 1;
   EXPECT_THAT(why_not(area->fd()), HasSubstr("damaged header"));

@@ -2,9 +2,8 @@
 vxs_executable(fake_daemon SOURCES fake_daemon.cc LINK vxs_supervisor_client)
 
 vxs_test(supervisor_parts_test
-  SOURCES channel_test.cc earlier_version_test.cc hand_over_test.cc options_test.cc unit_test.cc
-  LINK vxs_supervisor vxs_test_support)
-add_dependencies(supervisor_parts_test fake_daemon)
+  SOURCES channel_test.cc hand_over_test.cc options_test.cc protocol_version_test.cc unit_test.cc
+  LINK vxs_supervisor vxs_supervisor_client vxs_test_support)
 
 vxs_test(supervisor_test
   SOURCES manager_test.cc real_daemon_test.cc successor_test.cc supervised.cc supervisor_limits_test.cc

@@ -100,7 +100,7 @@ TEST_F(ChannelTest, SaysSoIfThereIsNoRoomForADescriptor) {
 
 TEST_F(ChannelTest, SkipsWhatALaterVersionAdds) {
   struct {
-    std::uint16_t version = 2, type = 77, flags = 0, name_size = 3;
+    std::uint16_t version = kProtocolVersion + 1, type = 77, flags = 0, name_size = 3;
     std::uint64_t value = 8, more = 0;
     char name_and_later[11] = "abc-later!";
   } packet;

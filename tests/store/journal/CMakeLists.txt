@@ -8,7 +8,7 @@ vxs_test(store_record_codec_test
   LINK vxs_journal_test_support vxs_journal_proto)
 
 vxs_test(store_journal_test
-  SOURCES earlier_boot_test.cc earlier_format_test.cc journal_test.cc last_batch_test.cc quorum_test.cc recovery_test.cc replay_hook_test.cc tail_test.cc
+  SOURCES earlier_boot_test.cc journal_test.cc last_batch_test.cc quorum_test.cc recovery_test.cc replay_hook_test.cc tail_test.cc
           unreadable_test.cc
   LINK vxs_journal_test_support)
 

@@ -239,6 +239,23 @@ TEST(Checkpoint, RightChecksumsDoNotMakeNonsenseATree) {
   EXPECT_FALSE(load(build(twins))) << "two children of one name";
 }
 
+TEST(Checkpoint, OtherVersionsAreRefused) {
+  FaultEnv env;
+  World world;
+  ASSERT_TRUE(write_checkpoint(env, kDirectory, meta_of(77), world.tree).has_value());
+  for (const std::uint32_t version : {kCheckpointVersion - 1, kCheckpointVersion + 1}) {
+    constexpr std::size_t kCrcOffset = kCheckpointHeaderBytes - 4;
+    std::string file = env.contents(kPath);
+    store_le(file.data() + 8, version);
+    store_le(file.data() + kCrcOffset, crc32c(0, file.data(), kCrcOffset));
+    env.put_file(kPath, file);
+    World loaded;
+    const auto meta = load_checkpoint(env, kPath, loaded.perms, loaded.tree);
+    ASSERT_FALSE(meta.has_value());
+    EXPECT_EQ(meta.error().kind, JournalError::Kind::kUnsupportedVersion);
+  }
+}
+
 TEST(Checkpoint, AnUnknownSectionIsSkippedOnlyIfItSaysSo) {
   FaultEnv env;
   World world;
@@ -259,7 +276,7 @@ TEST(Checkpoint, AnUnknownSectionIsSkippedOnlyIfItSaysSo) {
     ASSERT_FALSE(meta.has_value());
     // Skipped, it takes the lists it defined with it, and the count at the end tells.
     EXPECT_EQ(meta.error().kind,
-              skip ? JournalError::Kind::kDamaged : JournalError::Kind::kNewerVersion);
+              skip ? JournalError::Kind::kDamaged : JournalError::Kind::kUnsupportedVersion);
   }
 }
 

@@ -276,8 +276,8 @@ TEST(RecordCodec, MoreNodesAboveThanThePathHasAreMalformed) {
   RecordDecoder decoder(table);
   pb::Commit commit;
   commit.set_kind(1);
-  commit.add_perm_lists()->mutable_rights()->Add(20);
-  commit.mutable_perm_lists(0)->add_rights(1);
+  pb::PermList& list = *commit.add_perm_lists();
+  for (const unsigned number : {0U, 5U, 1U}) list.add_entries(number);  // dom5, incarnation 0
   pb::Change& change = *commit.add_changes();
   change.set_kind(1);
   change.set_path("/a/b/c");
@@ -289,26 +289,6 @@ TEST(RecordCodec, MoreNodesAboveThanThePathHasAreMalformed) {
   change.set_above(1);
   change.set_kind(3);
   EXPECT_FALSE(decoder.decode(1, 1, commit.SerializeAsString()).has_value()) << "a removal";
-}
-
-// An upgrade reads what the version before wrote.
-TEST(RecordCodec, ListsOfFormat2AreRead) {
-  pb::Commit commit;
-  commit.set_kind(1);
-  pb::PermList& list = *commit.add_perm_lists();
-  list.add_rights(5 << 2 | 1);
-  list.add_rights(78);
-  pb::Change& change = *commit.add_changes();
-  change.set_kind(1);
-  change.set_path("/a");
-  change.set_perms(1);
-  PermTable table;
-  RecordDecoder decoder(table);
-  const std::string payload = commit.SerializeAsString();
-  const auto decoded = decoder.decode(1, 1, payload);
-  ASSERT_TRUE(decoded.has_value());
-  const std::vector<protocol::PermEntry> entries{{5, protocol::Access::kRead, 77}};
-  EXPECT_EQ(entries_of(std::get<CommitRecord>(**decoded).changes[0].perms), entries);
 }
 
 TEST(RecordCodec, WhatNamesNothingBeforeItIsMalformed) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "store/journal/crc32c.hh"
 #include "tests/store/journal/recovery_fixture.hh"
 
 namespace vxs::store::test {
@@ -275,6 +276,24 @@ TEST_F(RecoveryTest, PreparedSegmentsAndTemporaryFilesAreClearedAway) {
   EXPECT_FALSE(w.report.half_checkpoint);
 }
 
+TEST_F(RecoveryTest, OtherSegmentVersionsAreRefusedAndLeftUnchanged) {
+  Workload w(env, small_options(Durability::kProcess), 11);
+  fill(w, 5);
+  const auto files = segments();
+  for (const std::uint32_t version : {kJournalVersion - 1, kJournalVersion + 1}) {
+    std::string bytes = env.contents(files.front());
+    store_le(bytes.data() + 8, version);
+    store_le(bytes.data() + kIdentityBytes - 4, crc32c(0, bytes.data(), kIdentityBytes - 4));
+    env.put_file(files.front(), bytes);
+    ASSERT_FALSE(w.open());
+    EXPECT_EQ(w.error.kind, JournalError::Kind::kUnsupportedVersion);
+    EXPECT_NE(w.error.message.find("format version " + std::to_string(version)), std::string::npos);
+    EXPECT_NE(w.error.message.find("vxs export"), std::string::npos);
+    EXPECT_EQ(segments(), files);
+    EXPECT_EQ(env.contents(files.front()), bytes);
+  }
+}
+
 TEST_F(RecoveryTest, ANewerFormatIsLeftAlone) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 11);
@@ -304,7 +323,7 @@ TEST_F(RecoveryTest, ANewerFormatIsLeftAlone) {
       }
     } else {
       ASSERT_FALSE(w.open());
-      EXPECT_EQ(w.error.kind, JournalError::Kind::kNewerVersion);
+      EXPECT_EQ(w.error.kind, JournalError::Kind::kUnsupportedVersion);
     }
   }
 }

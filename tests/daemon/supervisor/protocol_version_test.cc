@@ -1,0 +1,34 @@
+// The daemon refuses to run under a supervisor that uses an older protocol version.
+#include <gmock/gmock.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <string>
+
+#include "daemon/supervisor/channel.hh"
+#include "daemon/supervisor/client.hh"
+
+namespace vxs::supervisor {
+namespace {
+
+TEST(ProtocolVersion, DaemonRefusesOlderSupervisor) {
+  const auto pair = Channel::make_pair();
+  ASSERT_TRUE(pair);
+  const struct {
+    std::uint16_t version = kProtocolVersion - 1;
+    std::uint16_t type = static_cast<std::uint16_t>(MessageType::kHello);
+    std::uint16_t flags = 0, name_size = 0;
+    std::uint64_t value = 1, more = 0;
+  } hello{};
+  ASSERT_GT(::send(pair->first.get(), &hello, sizeof(hello), 0), 0);
+  ::setenv(kChannelVariable, std::to_string(::dup(pair->second.get())).c_str(), 1);
+  Inheritance inheritance;
+  const auto client = Client::adopt(inheritance);
+  ASSERT_FALSE(client);
+  EXPECT_THAT(client.error().text, testing::HasSubstr("unsupported supervisor protocol version 1"));
+  EXPECT_THAT(client.error().text, testing::HasSubstr("stop the daemon and its supervisor"));
+}
+
+}  // namespace
+}  // namespace vxs::supervisor
