@@ -43,7 +43,7 @@ Space KeepFreeEnv::space(const std::string& path) {
 IoResult<void> KeepFreeEnv::check(const std::string& path, std::uint64_t bytes) {
   if (space(path).free >= bytes) return {};
   refused_ = bytes;
-  return tl::unexpected(make_io_error(ENOSPC, "leave room beside", path));
+  return tl::unexpected(make_io_error(ENOSPC, "reserve free space for", path));
 }
 
 IoResult<std::unique_ptr<EnvFile>> KeepFreeEnv::create_file(const std::string& path) {

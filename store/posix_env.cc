@@ -242,7 +242,7 @@ class PosixEnv final : public Env {
         // A read-only file system or a foreign parent is no obstacle where the folder is there.
         struct stat info {};
         if (::stat(prefix.c_str(), &info) < 0 || !S_ISDIR(info.st_mode)) {
-          return failed(code, "make directory", prefix);
+          return failed(code, "create directory", prefix);
         }
       }
       if (end == std::string::npos) return {};

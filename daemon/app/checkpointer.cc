@@ -39,7 +39,8 @@ void Checkpointer::start(store::CheckpointMeta meta, const store::Tree& tree,
       hooks_.post([this] { ended(seq_, outcome_); });
     });
   } catch (const std::system_error& error) {
-    ended(seq_, tl::unexpected(store::IoError{EAGAIN, std::string("a thread: ") + error.what()}));
+    ended(seq_, tl::unexpected(
+                    store::IoError{EAGAIN, std::string("cannot start a thread: ") + error.what()}));
   }
 }
 
@@ -61,7 +62,7 @@ store::IoResult<void> Checkpointer::try_to_write(const store::CheckpointMeta& me
     store::drop_checkpoint(env_, place_, meta.seq);
   } catch (const std::bad_alloc&) {  // the next start removes it
   }
-  return tl::unexpected(store::IoError{ENOMEM, "no memory"});
+  return tl::unexpected(store::IoError{ENOMEM, "out of memory"});
 }
 
 store::IoResult<void> Checkpointer::write(const store::CheckpointMeta& meta) {
@@ -74,7 +75,7 @@ store::IoResult<void> Checkpointer::write(const store::CheckpointMeta& meta) {
     return store::publish_checkpoint(env_, place_, meta.seq);
   }
   store::drop_checkpoint(env_, place_, meta.seq);
-  return tl::unexpected(store::IoError{ECANCELED, "a newer one is written"});
+  return tl::unexpected(store::IoError{ECANCELED, "superseded by a newer checkpoint"});
 }
 
 void Checkpointer::decide(Verdict verdict) {

@@ -54,8 +54,9 @@ Checkpoints::Checkpoints(World world, store::CheckpointMeta run,
       old_segments_(report.segments) {
   if (!report.half_checkpoint) return;
   checkpointer_.rest();
-  spdlog::warn("the daemon before died while it wrote a checkpoint: none is written for {} s",
-               Checkpointer::kRestUs / 1'000'000);
+  spdlog::warn(
+      "the previous daemon crashed while writing a checkpoint; checkpoints are suspended for {} s",
+      Checkpointer::kRestUs / 1'000'000);
 }
 
 void Checkpoints::start_if_due() {
@@ -93,9 +94,8 @@ bool Checkpoints::start() {
 void Checkpoints::ended(Seq seq, const store::IoResult<void>& result) {
   if (!result) {
     spdlog::error(
-        "the checkpoint at Seq {} could not be written ({}): nothing is lost, but until one can "
-        "be, "
-        "the journal grows",
+        "cannot write the checkpoint at #{}: {}. No data is lost, but the journal grows until a "
+        "checkpoint succeeds",
         seq, result.error().what);
     return;
   }

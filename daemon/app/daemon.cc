@@ -14,6 +14,7 @@
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
+#include "daemon/app/plural.hh"
 #include "daemon/host/config/words.hh"
 #include "daemon/host/version.hh"
 #include "daemon/server/control_quota.hh"
@@ -89,7 +90,7 @@ std::string ring_slot_status(const SessionArea& area) {
 /// CONTROL vxs-history: gives the history thread an order, or says how far one is.
 ControlResult order_history(HistoryThread* history, ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::Error::kInval);
-  if (history == nullptr) return "refused this daemon writes no history";
+  if (history == nullptr) return "refused history is disabled";
   std::uint64_t number = 0;
   const char* const end = args[0].data() + args[0].size();
   const auto read = std::from_chars(args[0].data(), end, number);
@@ -159,11 +160,11 @@ process::StartResult<void> Daemon::open_xen(supervisor::Inheritance& inheritance
   if (!opened) {
     if (required) {
       return process::start_error(
-          fmt::format("{}. Its kernel modules may be missing (modprobe -a xen-evtchn xen-gntdev); "
-                      "--xen off serves sockets only",
+          fmt::format("{}. Load the Xen kernel modules (modprobe -a xen-evtchn xen-gntdev), or use "
+                      "--xen off to serve socket clients only",
                       opened.error()));
     }
-    spdlog::warn("{}: no guest is served, only clients on the socket", opened.error());
+    spdlog::warn("{}; serving socket clients only, not guests", opened.error());
     return {};
   }
   hypervisor_ = std::move(*opened);
@@ -189,8 +190,7 @@ process::StartResult<void> Daemon::recover_domains() {
   const auto now = hypervisor_->domains();
   if (!now) {
     return process::start_error(
-        fmt::format("Xen cannot say which domains there are: {}", std::strerror(now.error())),
-        now.error());
+        fmt::format("cannot list the Xen domains: {}", std::strerror(now.error())), now.error());
   }
   server_->recover(std::move(report.system), *now,
                    [this] { return rings_->attach_own(config_.store_domid); });
@@ -200,12 +200,13 @@ process::StartResult<void> Daemon::recover_domains() {
   });
   if (!watching) {
     return process::start_error(
-        fmt::format("the event of domains that end (VIRQ_DOM_EXC) cannot be bound: {}; is another "
-                    "xenstored running?",
-                    std::strerror(watching.error())),
+        fmt::format(
+            "cannot bind VIRQ_DOM_EXC (domain state changes): {}; is another xenstored running?",
+            std::strerror(watching.error())),
         watching.error());
   }
-  spdlog::info("serving {} rings of {} domains", rings_->ring_count(), now->size());
+  spdlog::info("serving {} for {}", plural(rings_->ring_count(), "ring"),
+               plural(now->size(), "domain"));
   return {};
 }
 
@@ -221,7 +222,8 @@ void Daemon::handle_signals() {
   on(SIGHUP, [this] { hang_up(); });
   // Operators send SIGUSR1 to oxenstored for a dump. By default it would end this process.
   for (const int number : {SIGUSR1, SIGUSR2}) {
-    on(number, [] { spdlog::info("a signal came that means nothing here; see `vxs export`"); });
+    on(number,
+       [] { spdlog::info("ignoring SIGUSR1/SIGUSR2; use `vxs export` to dump the store"); });
   }
 }
 
@@ -231,8 +233,8 @@ void Daemon::hang_up() {
   // If the configuration names another file, that one was opened just now.
   if (trace_.file() == traced && !trace_.reopen()) {
     spdlog::warn(
-        "the trace file {} cannot be opened again: nothing is traced. `xenstore-control logfile` "
-        "names another one",
+        "cannot reopen trace file {}; tracing is disabled. Use `xenstore-control logfile` to "
+        "choose another file",
         traced);
   }
   observer_.trace_changed();
@@ -252,8 +254,8 @@ Reconfigured Daemon::configurable() {
 void Daemon::open_trace() {
   if (!config_.trace_file.empty() && !trace_.set_file(config_.trace_file)) {
     spdlog::error(
-        "the trace file {} cannot be opened: nothing is traced. `xenstore-control logfile` names "
-        "another one",
+        "cannot open trace file {}; tracing is disabled. Use `xenstore-control logfile` to choose "
+        "another file",
         config_.trace_file);
   }
   for (const auto& change : config_.trace_control) (void)trace_.control(change);
@@ -333,8 +335,8 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
            (!is_empty || make_initial_tree(*server_));
   });
   if (journal().failing()) {
-    spdlog::error("the journal takes no record: serving what was recovered, read-only{}",
-                  journal().damaged() ? "" : " for now");
+    spdlog::error("cannot write to the journal; serving the recovered state read-only{}",
+                  journal().damaged() ? "" : " until the journal is writable again");
   }
   VXS_CRASH_POINT("start-recorded");
   times.mark("accounts");
@@ -370,8 +372,8 @@ void Daemon::start_history() {
   const bool is_there = env.exists(options.repository);
   options.size =
       config_.history_bytes(env.space(is_there ? options.repository : config_.state_dir));
-  options.guest_at_once = std::uint64_t{config_.guest_mib} << 20U;
-  options.guest_a_day = std::uint64_t{config_.guest_daily_mib} << 20U;
+  options.guest_at_once = config_.guest_burst_bytes;
+  options.guest_a_day = config_.guest_bytes_per_day;
   options.without_fold_rate = {config_.control_domid, config_.store_domid};
   HistoryThread::Hooks hooks;
   hooks.post = [this](auto task) { loop_.post(std::move(task)); };
@@ -393,7 +395,7 @@ void Daemon::start_history() {
     error ? spdlog::error("{}", sentence) : spdlog::info("{}", sentence);
   };
   history_ = std::make_unique<HistoryThread>(env, options, journal(), std::move(hooks),
-                                             config_.state_dir + "/history-deaths");
+                                             config_.state_dir + "/history-crash-count");
   history_->keep_free(config_.keep_free);
   const bool exists = env.exists(options.repository);
   if (on_one_file_system(config_.journal_dir, exists ? options.repository : config_.state_dir)) {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "daemon/app/daemon.hh"
+#include "daemon/app/plural.hh"
 #include "daemon/host/version.hh"
 #include "daemon/xen/xen_hypervisor.hh"
 #include "store/crash_point.hh"
@@ -18,10 +19,10 @@ namespace {
 std::string describe_end(const supervisor::Inheritance& inheritance) {
   if (inheritance.update == supervisor::UpdateRole::kTrial) return "a live update";
   // There is no exit status, because that daemon was not a child of this supervisor.
-  if (inheritance.starts == 1) return "the end of another supervisor, or a hot swap";
+  if (inheritance.starts == 1) return "a supervisor restart or hot swap";
   const int status = inheritance.previous_status;
-  if (WIFSIGNALED(status)) return fmt::format("a death of signal {}", WTERMSIG(status));
-  return fmt::format("an end with status {}", WEXITSTATUS(status));
+  if (WIFSIGNALED(status)) return fmt::format("a crash (signal {})", WTERMSIG(status));
+  return fmt::format("an exit with status {}", WEXITSTATUS(status));
 }
 
 }  // namespace
@@ -30,8 +31,8 @@ process::StartResult<void> Daemon::open_connections(supervisor::Inheritance& inh
   supervisor::Client* const supervisor = config_.keep_connections ? supervisor_ : nullptr;
   if (config_.keep_connections && supervisor == nullptr) {
     spdlog::warn(
-        "no supervisor: clients lose their connections when this daemon ends. Start it as "
-        "\"vxenstored-supervise -- vxenstored -N ...\", or say --connections volatile");
+        "no supervisor: clients will be disconnected if the daemon exits. Run it as "
+        "\"vxenstored-supervise -- vxenstored -N ...\", or set --preserve-connections off");
   }
   if (supervisor == nullptr && supervisor_ != nullptr) {
     Sessions::forget_all(*supervisor_, inheritance);
@@ -45,7 +46,7 @@ process::StartResult<void> Daemon::open_connections(supervisor::Inheritance& inh
     keep_poison(connection, header, payload, died_of);
   });
   if (sessions_->restarts() != 0) {
-    spdlog::info("taking up {} connections after {}", sessions_->open_count(), died_of);
+    spdlog::info("restoring {} after {}", plural(sessions_->open_count(), "connection"), died_of);
   }
   return {};
 }
@@ -58,10 +59,10 @@ void Daemon::restore_rings() {
   const auto restored = sessions_->keep_area(saved, recovered_.report.last_seq);
   if (!restored) {
     spdlog::error(
-        "what the last daemon saved of guests' rings cannot be read: their open transactions are "
-        "lost, and replies and events that they had not read");
+        "cannot read the ring state saved by the previous daemon: guests lose their open "
+        "transactions and their unread replies and watch events");
   } else if (*restored > 0) {
-    spdlog::info("{} rings go on where the last daemon left them", *restored);
+    spdlog::info("restored {} saved by the previous daemon", plural(*restored, "ring"));
   }
 }
 
@@ -70,9 +71,9 @@ void Daemon::resume_connections() {
   const std::size_t closed = recovered_.is_known_to_clients ? 0 : sessions_->forget_all();
   if (closed > 0) {
     spdlog::error(
-        "closing {} connections, because the state that they knew is lost: programs that do not "
-        "connect again by themselves have to be started again",
-        closed);
+        "closing {} because the previous state is lost; restart any client that does not reconnect "
+        "automatically",
+        plural(closed, "connection"));
   }
   if (rings_) rings_->resume();
   sockets_->resume(recovered_.report);
@@ -102,9 +103,10 @@ void Daemon::keep_poison(const Connection& connection, const protocol::Header& h
                                    .died_of = died_of,
                                    .version = kVersion});
   if (kept) {
-    spdlog::error("the request is kept in {}: please report it with this log", *kept);
+    spdlog::error("poison request saved to {}; please include it and this log in a bug report",
+                  *kept);
   } else {
-    spdlog::error("the request could not be kept: {}", kept.error().what);
+    spdlog::error("cannot save the poison request: {}", kept.error().what);
   }
 }
 
@@ -115,7 +117,7 @@ void Daemon::start_supervisor_client() {
     if (number) sockets_->accepted(*number, std::move(fd));
   };
   const auto replaced = [this] {
-    spdlog::info("supervisor {} took over", supervisor_->supervisor_pid());
+    spdlog::info("connected to a new supervisor (pid {})", supervisor_->supervisor_pid());
     hooks_.write_pid_file(supervisor_->supervisor_pid());
   };
   supervisor_->start(loop_, {.accepted = accepted, .died = {}, .replaced = replaced});

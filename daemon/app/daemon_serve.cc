@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "daemon/app/daemon.hh"
+#include "daemon/app/plural.hh"
+#include "store/byte_size.hh"
 #include "store/crash_point.hh"
 
 namespace vxs::daemon {
@@ -148,8 +150,8 @@ void Daemon::checkpoint_written(Seq seq) {
   const bool short_of_room = journal().bytes() > (history_->moves() ? budget / 8 * 7 : budget / 2);
   if (short_of_room && history_->durable_seq() < seq) {
     spdlog::error(
-        "history lags behind (Seq {} of {}) and the journal's budget is nearly used up: "
-        "giving up the records up to {}; history will show them as one gap commit",
+        "history is lagging (at #{} of #{}) and the journal is close to journal-max-size: "
+        "discarding records up to #{}; the history will show a gap commit",
         history_->durable_seq(), journal().last_seq(), seq);
     journal().history_done(seq);
   }
@@ -160,8 +162,7 @@ void Daemon::checkpoint_written(Seq seq) {
 void Daemon::end_after_loss(const store::IoError& cause) {
   const Seq safe = journal().safe_seq();
   spdlog::critical(
-      "the journal lost the records above Seq {}, of which nobody was told ({}): ending, to be "
-      "started again from there",
+      "the journal lost the unacknowledged records after #{} ({}); restarting from that record",
       safe, cause.what);
   journal_loss_.end_process({.start = start_number(), .safe_seq = safe}, clock_.monotonic_us(),
                             stopping_ && supervisor_ == nullptr);
@@ -170,7 +171,7 @@ void Daemon::end_after_loss(const store::IoError& cause) {
 // --- the end -------------------------------------------------------------------
 
 void Daemon::shut_down() {
-  spdlog::info("stopping: writing a checkpoint and bringing history up to date");
+  spdlog::info("stopping: writing a checkpoint and flushing history");
   look_at_files();  // what is removed from here on was meant to go
   if (supervisor_ != nullptr) supervisor_->stopping();
   stop_reading();
@@ -182,13 +183,12 @@ void Daemon::shut_down() {
   if (journal().damaged()) return;  // nothing in its directory is touched
   if (journal().safe_seq() != journal().last_seq()) {
     spdlog::error(
-        "the last records did not become safe: no checkpoint is written, and the next start needs "
-        "the journal");
+        "skipping the final checkpoint because the latest records are not durable; the next start "
+        "needs the journal");
     return;
   }
   if (!directories_.has_journal_directory()) {
-    spdlog::warn("somebody removed or replaced {}: the last state is not written there",
-                 config_.journal_dir);
+    spdlog::warn("cannot save the final state: {} was removed or replaced", config_.journal_dir);
     return;
   }
   // From here on nothing of a ring may move.
@@ -197,14 +197,13 @@ void Daemon::shut_down() {
   const auto written = checkpoints_->write_last(std::move(rings));
   if (written) return;
   if (directories_.is_lost(journal())) {
-    spdlog::error("the last state is lost: {}", written.error().what);
+    spdlog::error("the final state is lost: {}", written.error().what);
     return;
   }
-  spdlog::error("the last checkpoint could not be written ({}); the journal has everything{}",
-                written.error().what,
-                has_rings ? " but what guests have on their way: open transactions, and what they "
-                            "did not read yet"
-                          : "");
+  spdlog::error(
+      "cannot write the final checkpoint ({}); the journal contains all state{}",
+      written.error().what,
+      has_rings ? " except guests' open transactions and unread replies and watch events" : "");
 }
 
 void Daemon::stop_history() {
@@ -216,7 +215,7 @@ void Daemon::stop_history() {
   server_->lifecycle().refresh_handles();  // the wait may have taken seconds
   (void)answer_all();
   if (history_->durable_seq() < journal().safe_seq()) {
-    spdlog::warn("history stops at Seq {} of {}; it continues at the next start",
+    spdlog::warn("history is at #{} of #{}; it will catch up after the next start",
                  history_->durable_seq(), journal().safe_seq());
   }
   history_.reset();
@@ -233,15 +232,14 @@ std::string Daemon::save_rings() {
   SavedRings saved = sessions_->save(store::kMaxRingsBytes);
   if (saved.lost_events != 0) {
     spdlog::warn(
-        "in-flight guest data exceeds {} MiB: dropping the unread watch events of the {} largest "
-        "guests",
-        store::kMaxRingsBytes >> 20, saved.lost_events);
+        "in-flight guest data exceeds {}: dropping the unread watch events of {}, largest first",
+        store::format_size(store::kMaxRingsBytes), plural(saved.lost_events, "guest"));
   }
   if (saved.left_out != 0) {
     spdlog::warn(
-        "guests have more on their way than can be saved: the {} who have most lose their open "
-        "transactions, and what they did not read yet",
-        saved.left_out);
+        "in-flight guest data exceeds the limit: dropping the open transactions and unread replies "
+        "of {}, largest first",
+        plural(saved.left_out, "guest"));
   }
   return std::move(saved.bytes);
 }

@@ -15,18 +15,19 @@ constexpr std::int64_t kHistoryMs = 200;
 tl::expected<void, std::string> Daemon::may_update() const {
   if (!sessions_->outlive_process()) {
     return tl::make_unexpected(
-        "Connections are volatile and would end. Start the daemon in its daemon form or under "
-        "vxenstored-supervise, with --connections kept.");
+        "Connections are not preserved, so clients would be disconnected. Run the daemon in daemon "
+        "mode or under vxenstored-supervise, with --preserve-connections on.");
   }
   if (!supervisor_->connected())
-    return tl::make_unexpected("The supervisor died: nobody could start the new program.");
+    return tl::make_unexpected(
+        "The supervisor is not running, so the new binary cannot be started.");
   if (journal().failing()) {
     return tl::make_unexpected(
-        "The journal cannot be written: the new program would not know the state.");
+        "The journal is not writable, so the new daemon could not recover the state.");
   }
   if (directories_.is_lost(journal())) {
     return tl::make_unexpected(
-        "Somebody removed the journal: the new program would not find the state. Try again in a "
+        "The journal was removed, so the new daemon could not recover the state. Try again in a "
         "few seconds.");
   }
   return {};
@@ -38,7 +39,8 @@ tl::expected<UpdateNote, std::string> Daemon::stop_for_update() {
   note.stopped_us = clock_.monotonic_us();
   server_->lifecycle().refresh_handles();
   if (!answer_all()) {
-    return tl::unexpected(std::string("The journal's last records did not become safe in time."));
+    return tl::unexpected(
+        std::string("Timed out waiting for the latest journal records to become durable."));
   }
   if (const auto may = may_update(); !may) return tl::unexpected(may.error());
   note.seq = journal().last_seq();
@@ -89,7 +91,8 @@ tl::expected<void, std::string> Daemon::come_to_rest() {
   finish_rings();
   server_->lifecycle().refresh_handles();
   if (!answer_all())
-    return tl::make_unexpected("the journal's last records did not become safe in time");
+    return tl::make_unexpected(
+        "timed out waiting for the latest journal records to become durable");
   // History may be behind: it reads the rest from the journal when vxenstored runs here again.
   if (history_) history_->stop(kHistoryMs, [this] { say_alive(); });
   return {};

@@ -58,7 +58,7 @@ process::Descriptor keep_configuration(supervisor::Client& supervisor,
   process::Descriptor file(::memfd_create(name.c_str(), MFD_CLOEXEC));
   if (!file ||
       ::write(file.get(), content.data(), content.size()) != static_cast<ssize_t>(content.size())) {
-    spdlog::warn("the configuration cannot be kept for the next start ({})", std::strerror(errno));
+    spdlog::warn("cannot save the configuration for crash recovery: {}", std::strerror(errno));
     return {};
   }
   supervisor.keep(name, file.get());

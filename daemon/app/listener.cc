@@ -64,8 +64,8 @@ process::Descriptor Listener::look() {
     const process::SocketFile there = process::SocketFile::at(path_);
     if (std::exchange(told_, there) != there) {
       spdlog::error(
-          "new clients do not reach this daemon: {}. Those that were connected before are still "
-          "served here. End or remove what is there, and this daemon listens at {} again",
+          "new clients cannot connect: {}. Existing connections are unaffected. Stop the other "
+          "process or remove the file, and the daemon will listen on {} again",
           former.error().text, path_);
     }
     return {};
@@ -73,9 +73,8 @@ process::Descriptor Listener::look() {
   told_.reset();
   if (*former) {
     spdlog::error(
-        "somebody had removed or replaced the socket {}; this daemon listens there again, and "
-        "those "
-        "that were connected before stay connected",
+        "socket {} was removed or replaced; listening on it again. Existing connections are "
+        "unaffected",
         path_);
     keep();
   }

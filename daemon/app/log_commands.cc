@@ -7,8 +7,10 @@
 
 #include <string>
 
+#include "daemon/host/config/words.hh"
 #include "daemon/host/process/descriptor.hh"
 #include "protocol/arguments.hh"
+#include "store/byte_size.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -27,7 +29,7 @@ ControlResult log(logging::TraceFile& trace, const std::function<void()>& change
 
 tl::expected<logging::TraceLimits, Error> trace_limits(ControlArgs args) {
   constexpr std::string_view kDomid = "domid=";
-  constexpr std::string_view kMib = "mib=";
+  constexpr std::string_view kMaxSize = "max-size=";
   logging::TraceLimits limits;
   for (const auto arg : args) {
     if (arg.starts_with(kDomid)) {
@@ -35,10 +37,10 @@ tl::expected<logging::TraceLimits, Error> trace_limits(ControlArgs args) {
           protocol::parse_domid(arg.substr(kDomid.size()), protocol::EmptyDomId::kReject);
       if (!domid) return tl::unexpected(domid.error());
       limits.domid = *domid;
-    } else if (arg.starts_with(kMib)) {
-      const auto mib = protocol::parse_decimal(arg.substr(kMib.size()), ~std::uint32_t{0});
-      if (!mib) return tl::unexpected(mib.error());
-      limits.mib = static_cast<std::uint32_t>(*mib);
+    } else if (arg.starts_with(kMaxSize)) {
+      const auto bytes = store::parse_size(arg.substr(kMaxSize.size()));
+      limits.mib = bytes ? config::round_up_to_mib(*bytes) : std::nullopt;
+      if (!limits.mib) return tl::unexpected(Error::kInval);
     } else {
       return tl::unexpected(Error::kInval);
     }
@@ -91,7 +93,7 @@ void add_log_commands(Control& control, logging::TraceFile& trace, std::function
   control.add("log",
               {.parameters = "[on|off|+<switch>|-<switch>]",
                .run = [&trace, changed](ControlArgs args) { return log(trace, changed, args); }});
-  control.add("logfile", {.parameters = "<file>[.pcapng] [domid=<domid>] [mib=<size>]",
+  control.add("logfile", {.parameters = "<file>[.pcapng] [domid=<domid>] [max-size=<size>]",
                           .run = [&trace, changed](ControlArgs args) {
                             return logfile(trace, changed, args);
                           }});

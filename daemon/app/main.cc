@@ -5,6 +5,7 @@
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
@@ -22,6 +23,7 @@
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/listener.hh"
+#include "daemon/app/plural.hh"
 #include "daemon/app/reconfigure.hh"
 #include "daemon/app/start_times.hh"
 #include "daemon/host/config/options.hh"
@@ -32,6 +34,7 @@
 #include "daemon/host/process/second_start.hh"
 #include "daemon/host/process/signals.hh"
 #include "daemon/host/process/xen_probe.hh"
+#include "daemon/host/version.hh"
 #include "daemon/supervisor/client.hh"
 #include "daemon/supervisor/service_manager.hh"
 #include "daemon/supervisor/supervisor.hh"
@@ -95,8 +98,8 @@ class Configuration {
         config::parse_config_again(argc_, argv_, environment_, parts.config.config_file);
     if (!next) {
       spdlog::error(
-          "configuration: {}; nothing of it was taken over, and the daemon goes on with what it "
-          "had: mend it, and send SIGHUP",
+          "configuration: reload failed: {}. The previous settings remain in effect; fix the file "
+          "and send SIGHUP again",
           next.error().text);
       return;
     }
@@ -164,6 +167,16 @@ int refuse(const Configuration& configuration, const config::EarlyExit& exit) {
   return 0;
 }
 
+void log_ready(daemon::Server& server, const config::Config& config) {
+  const daemon::Domains& domains = server.domains();
+  const auto introduced =
+      std::ranges::count_if(domains.ids(), [&](DomId domid) { return domains.introduced(domid); });
+  spdlog::info("vxenstored {} ready: {}, {}, socket {}", daemon::kVersion,
+               daemon::plural(server.head().tree().node_count(), "node"),
+               daemon::plural(static_cast<std::uint64_t>(introduced), "domain"),
+               config.socket_path);
+}
+
 /// From here on errors go through `startup`, which tells the parent that waits (I5). `read`: what
 /// the configuration is now, or why it is none.
 int serve(Configuration& configuration, const tl::expected<config::Config, config::EarlyExit>& read,
@@ -199,13 +212,14 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
                                            : say(effective.error());
   }
   config::Config config = *effective;
+  daemon::set_log_level(config.log_level);
   auto manager = supervisor == nullptr ? find_service_manager() : supervisor::ServiceManager();
   times.mark("supervisor");
   for (const auto& warning : config.warnings) spdlog::warn("{}", warning);
 
   const auto xen = process::find_xen(config.xen);
   if (trial && !config.keep_connections) {
-    return fail("connections are volatile with these options, and would end");
+    return fail("these options disable preserve-connections, so clients would be disconnected");
   }
   daemon::Listener listener(config, supervisor);
   auto instance =
@@ -224,12 +238,12 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
   if (!instance) return fail(instance.error().text);
   if (!instance->state_lock() && config.history) {
     config.history = false;
-    spdlog::error("{}: no history is written until the next start",
+    spdlog::error("{}; history is disabled until the next start",
                   instance->state_lock().error().text);
   }
   spdlog::info("{}", xen.sentence);
   for (const auto& lost : instance->lost()) {
-    spdlog::error("{}: this daemon goes on without it", lost);
+    spdlog::error("{}; continuing without it", lost);
   }
   listener.begin(instance->socket());
   // The new program of a live update finds it kept as it should be, and changes nothing.
@@ -275,12 +289,14 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
     // Until now the live update could fail, and the old daemon would need its own locks again.
     if (trial) keep_locks(*supervisor, *instance);
   } else if (!manager.tell("READY=1")) {
-    spdlog::warn("the service manager cannot be told that this daemon is ready, and may end it");
+    spdlog::warn(
+        "cannot send the readiness notification; the service manager may terminate the daemon");
   }
   startup.succeed();
   large_pages.reset();
   times.mark("ready");
-  spdlog::info("serving at {}, {}", config.socket_path, times.sentence());
+  log_ready((*daemon)->configurable().server, config);
+  spdlog::debug("{}", times.sentence());
   (*daemon)->run({.write_pid_file = write_pid_file, .reload_configuration = reload});
   (void)manager.tell("STOPPING=1");
   if (supervisor != nullptr) {
@@ -302,7 +318,8 @@ supervisor::Options supervise_ourselves(int argc, char** argv, bool in_daemon_fo
 
 /// The daemon form with kept connections; or the supervisor that follows a dead one, whatever the
 /// form of that was.
-int supervise(int argc, char** argv, process::Startup& startup, bool in_daemon_form) {
+int supervise(int argc, char** argv, process::Startup& startup, bool in_daemon_form,
+              config::LogLevel log_level) {
   auto options = supervise_ourselves(argc, argv, in_daemon_form);
   bool ready = false;
   options.on_ready = [&] {
@@ -310,12 +327,13 @@ int supervise(int argc, char** argv, process::Startup& startup, bool in_daemon_f
     startup.succeed();
   };
   logging::start(in_daemon_form ? logging::Target::kSyslog : logging::Target::kStandardError);
+  daemon::set_log_level(log_level);
   const auto ended = supervisor::run(options);
   if (!ended) {
     startup.fail(ended.error().text);
     return 1;
   }
-  if (!ready) startup.fail(fmt::format("the daemon ended with status {} while it started", *ended));
+  if (!ready) startup.fail(fmt::format("the daemon exited with status {} during start-up", *ended));
   return *ended;
 }
 
@@ -329,7 +347,7 @@ std::optional<swap::XenNow> ask_xen(const config::Config& config) {
   auto domains = list->all();
   auto channels = list->event_channels();
   if (!domains || !channels) {
-    spdlog::error("live update: Xen does not say what there is: {}",
+    spdlog::error("live update: cannot list the domains and event channels: {}",
                   std::strerror(domains ? channels.error() : domains.error()));
   }
   return swap::XenNow{
@@ -343,7 +361,7 @@ int answer_oxenstored(const process::StartResult<void>& can) {
   if (can) return 0;
   std::fprintf(stderr, "vxenstored: %s\n", can.error().text.c_str());
   logging::start(logging::Target::kSyslog);
-  spdlog::error("live update refused, oxenstored goes on: {}", can.error().text);
+  spdlog::error("live update refused; oxenstored keeps running: {}", can.error().text);
   logging::stop();
   return 1;
 }
@@ -353,11 +371,11 @@ int answer_oxenstored(const process::StartResult<void>& can) {
 int give_up(const swap::Oxenstored* oxenstored, std::string why) {
   if (oxenstored != nullptr) {
     const auto failed = swap::go_back(*oxenstored, why);
-    why += "; oxenstored cannot go on: " + failed.text;
+    why += "; cannot restart oxenstored: " + failed.text;
   }
   spdlog::critical(
-      "live update: {}. The daemon before is gone, and this one cannot go on for it; its state is "
-      "in {}, which `vxs import` reads",
+      "live update: {}. The previous daemon has exited and cannot be replaced. Its state is in {}; "
+      "load it with `vxs import`",
       why, oxenstored != nullptr ? swap::dump_path() : swap::stream_path());
   return 1;
 }
@@ -389,12 +407,13 @@ int take_over(int argc, char** argv, const config::Config& config,
   VXS_CRASH_POINT("take-over-executed");
   auto options = supervise_ourselves(argc, argv, config.daemonize);
   logging::start(config.daemonize ? logging::Target::kSyslog : logging::Target::kStandardError);
+  daemon::set_log_level(config.log_level);
   if (!config.keep_connections) {
     spdlog::warn(
-        "clients and guests were told nothing of this change: their connections are kept, "
-        "whatever was configured");
+        "overriding the configuration: a hot swap requires --durability process and "
+        "--preserve-connections on to keep clients and guests connected");
     options.command.insert(options.command.end(),
-                           {"--durability", "process", "--connections", "kept"});
+                           {"--durability", "process", "--preserve-connections", "on"});
   }
   const auto env = store::make_posix_env();
   store::TreeStats stats;
@@ -421,7 +440,7 @@ int take_over(int argc, char** argv, const config::Config& config,
   };
   const auto ended = supervisor::run(options);
   if (!ended) {
-    spdlog::critical("live update: {}; the state before is in {}", ended.error().text,
+    spdlog::critical("live update: {}; the previous state is in {}", ended.error().text,
                      taken->stream);
     return 1;
   }
@@ -432,6 +451,9 @@ int take_over(int argc, char** argv, const config::Config& config,
 
 int main(int argc, char** argv) {
   daemon::StartTimes times;
+  if (const auto result = config::check_config(argc, argv, config::process_environment())) {
+    return say(*result);
+  }
   process::normalise_process();
   process::prepare_signals();
   process::bound_heaps();
@@ -476,12 +498,13 @@ int main(int argc, char** argv) {
     if (takes_over) {
       code = take_over(argc, argv, *config, oxenstored ? &*oxenstored : nullptr);
     } else if (successor || (in_background && config->keep_connections)) {
-      code = supervise(argc, argv, *startup, !successor || process::supervisor_in_daemon_form());
+      code = supervise(argc, argv, *startup, !successor || process::supervisor_in_daemon_form(),
+                       config ? config->log_level : config::LogLevel::kInfo);
     } else {
       code = serve(configuration, config, *startup, times);
     }
   } catch (const std::exception& error) {
-    spdlog::critical("ending: {}", error.what());
+    spdlog::critical("fatal error: {}", error.what());
     startup->fail(error.what());
   }
   logging::stop();

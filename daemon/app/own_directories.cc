@@ -31,22 +31,22 @@ void OwnDirectories::look(process::OwnDirectory& directory, const char* lock, bo
   const bool logged = std::exchange(lost, true);
   if (const auto renewed = directory.renew(); !renewed) {
     if (logged) return;
-    spdlog::error(
-        "somebody removed or replaced the directory {}, and this daemon cannot use it: {}",
-        directory.path(), renewed.error().text);
+    spdlog::error("directory {} was removed or replaced and is unusable: {}", directory.path(),
+                  renewed.error().text);
     return;
   }
-  spdlog::error("somebody had removed or replaced the directory {}; this daemon uses it again",
-                directory.path());
+  spdlog::error("directory {} was removed or replaced; using it again", directory.path());
   if (supervisor_ != nullptr) supervisor_->keep(lock, directory.lock_fd());
 }
 
 void OwnDirectories::journal_written(const store::IoResult<void>& result, Seq seq) {
   if (result) {
     journal_lost_ = failure_logged_ = false;
-    spdlog::info("the journal is in {} again, with the state at Seq {}", journal_.path(), seq);
+    spdlog::info("recreated the journal in {} with the state at #{}", journal_.path(), seq);
   } else if (!std::exchange(failure_logged_, true)) {  // each look tries again
-    spdlog::error("the next daemon would not find the state: {}", result.error().what);
+    spdlog::error(
+        "cannot recreate the journal, so a restart could not recover the state from it: {}",
+        result.error().what);
   }
 }
 

@@ -11,7 +11,7 @@ store::IoResult<void> OwnEnv::check(const std::string& path) const {
         path.starts_with(ours) && (path.size() == ours.size() || path[ours.size()] == '/');
     if (below && !directory->is_ours()) {
       return tl::unexpected(
-          store::IoError{ESTALE, path + ": somebody removed or replaced the directory " + ours});
+          store::IoError{ESTALE, path + ": directory " + ours + " was removed or replaced"});
     }
   }
   return {};

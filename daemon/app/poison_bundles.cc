@@ -25,9 +25,9 @@ std::string spelled(std::string_view payload) {
 store::IoResult<std::string> PoisonBundles::write(const PoisonedRequest& request) {
   const std::tm when = fmt::gmtime(static_cast<std::time_t>(request.time_us / 1'000'000));
   const std::string text = fmt::format(
-      "A request that vxenstored died of twice in a row. It was answered EIO, and its connection\n"
-      "was ended. What follows may be confidential: it is what a client sent.\n\n"
-      "time: {:%Y-%m-%dT%H:%M:%SZ}\nversion: {}\ndied-of: {}\nconnection: {}\nordinal: {}\n"
+      "This request crashed vxenstored twice in a row. It failed with EIO and its connection\n"
+      "was closed. The data below was sent by a client and may be confidential.\n\n"
+      "time: {:%Y-%m-%dT%H:%M:%SZ}\nversion: {}\ncrash-cause: {}\nconnection: {}\nordinal: {}\n"
       "type: {} {}\nreq-id: {}\ntx-id: {}\npayload-bytes: {}\npayload: {}\n",
       when, request.version, request.died_of, request.who, request.ordinal, request.header.type,
       protocol::message_name(request.header.type), request.header.req_id, request.header.tx_id,

@@ -31,6 +31,7 @@ std::string text_of(config::AfterReboot value) {
   return std::string(config::after_reboot_word(value));
 }
 std::string text_of(config::XenMode value) { return std::string(config::xen_mode_word(value)); }
+std::string text_of(config::LogLevel value) { return std::string(config::to_string(value)); }
 std::string text_of(store::KeepFree value) { return text_of(config::keep_free_word(value)); }
 std::string text_of(const std::vector<std::string>& values) {
   std::string text;
@@ -48,9 +49,10 @@ Taken take_trace_file(const Reconfigured& daemon, const Config& next) {
                                              : trace.set_file(next.trace_file).has_value();
   if (taken) return {};
   if (!former.empty() && !trace.set_file(former, limits)) {
-    return tl::unexpected(std::string("neither can be opened; tracing is off"));
+    return tl::unexpected(
+        std::string("cannot open the new or the previous file; tracing is disabled"));
   }
-  return tl::unexpected(std::string("it cannot be opened"));
+  return tl::unexpected(std::string("cannot open the file"));
 }
 
 std::uint8_t switches_of(const std::vector<std::string>& control) {
@@ -85,7 +87,7 @@ Taken take_redaction(const Reconfigured& daemon, const Config& next) {
 
 Taken take_journal_budget(const Reconfigured& daemon, const Config& next) {
   if (next.journal_budget_bytes < daemon.config.journal_budget_bytes) {
-    return tl::unexpected(std::string("to make it less needs a restart"));
+    return tl::unexpected(std::string("reducing it requires a restart"));
   }
   daemon.journal.raise_budget(next.journal_budget_bytes);
   daemon.server.accounts().set_journal_budget(next.journal_budget_bytes);
@@ -122,19 +124,10 @@ Setting simply_set(std::string_view name, T Config::*field, Set set) {
                      });
 }
 
-Setting journal_budget() {
-  Setting setting =
-      at_run_time("journal-budget-mib", &Config::journal_budget_bytes, take_journal_budget);
-  setting.text = [](const Config& config) {
-    return std::to_string(config.journal_budget_bytes >> 20);
-  };
-  return setting;
-}
-
-Setting connections() {
-  Setting setting = needs_restart("connections", &Config::keep_connections);
-  setting.text = [](const Config& config) {
-    return std::string(config.keep_connections ? "kept" : "volatile");
+/// Displays the value of `setting` as a size.
+Setting as_size(Setting setting, std::uint64_t Config::*field, const char* suffix = "") {
+  setting.text = [field, suffix](const Config& config) {
+    return config::format_exact_size(config.*field) + suffix;
   };
   return setting;
 }
@@ -149,7 +142,7 @@ Setting quota(const config::QuotaInfo& info) {
             const std::uint32_t value = next.quotas[which];
             const auto kept = daemon.server.lifecycle().configure_quota(which, value);
             if (!kept) {
-              return tl::unexpected(fmt::format("the journal does not take the change ({})",
+              return tl::unexpected(fmt::format("cannot write to the journal ({})",
                                                 protocol::error_name(kept.error())));
             }
             daemon.config.quotas[which] = value;
@@ -158,6 +151,19 @@ Setting quota(const config::QuotaInfo& info) {
 }
 
 }  // namespace
+
+void set_log_level(config::LogLevel level) {
+  switch (level) {
+    case config::LogLevel::kError:
+      return spdlog::set_level(spdlog::level::err);
+    case config::LogLevel::kWarning:
+      return spdlog::set_level(spdlog::level::warn);
+    case config::LogLevel::kInfo:
+      return spdlog::set_level(spdlog::level::info);
+    case config::LogLevel::kDebug:
+      return spdlog::set_level(spdlog::level::debug);
+  }
+}
 
 std::vector<Setting> settings() {
   using Daemon = const Reconfigured&;
@@ -168,23 +174,28 @@ std::vector<Setting> settings() {
       needs_restart("state-dir", &Config::state_dir),
       needs_restart("journal-dir", &Config::journal_dir),
       needs_restart("durability", &Config::durability),
-      journal_budget(),
-      needs_restart("after-reboot", &Config::after_reboot),
-      connections(),
+      as_size(at_run_time("journal-max-size", &Config::journal_budget_bytes, take_journal_budget),
+              &Config::journal_budget_bytes),
+      needs_restart("on-reboot", &Config::after_reboot),
+      needs_restart("preserve-connections", &Config::keep_connections),
       needs_restart("xen", &Config::xen),
       needs_restart("replication.journal", &Config::journal_is_copied),
       simply_set("keep-orphans", &Config::keep_orphans,
                  [](Daemon daemon, bool keep) { daemon.server.lifecycle().keep_orphans(keep); }),
-      simply_set("long-directories", &Config::long_directories,
+      simply_set("large-directory-replies", &Config::long_directories,
                  [](Daemon daemon, bool allowed) {
                    daemon.server.delivery().set_long_directories(allowed);
                  }),
       simply_set("log-dir", &Config::log_dir,
                  [](Daemon daemon, const std::string& dir) { daemon.trace.set_log_dir(dir); }),
-      needs_restart("history.write", &Config::history),
-      needs_restart("history.size", &Config::history_size),
-      needs_restart("history.guest-mib", &Config::guest_mib),
-      needs_restart("history.guest-daily-mib", &Config::guest_daily_mib),
+      simply_set("log-level", &Config::log_level,
+                 [](Daemon, config::LogLevel level) { set_log_level(level); }),
+      needs_restart("history.enabled", &Config::history),
+      needs_restart("history.max-size", &Config::history_size),
+      as_size(needs_restart("history.guest-burst", &Config::guest_burst_bytes),
+              &Config::guest_burst_bytes),
+      as_size(needs_restart("history.guest-rate", &Config::guest_bytes_per_day),
+              &Config::guest_bytes_per_day, "/day"),
       simply_set("history.keep-free", &Config::keep_free,
                  [](Daemon daemon, store::KeepFree keep) {
                    if (daemon.history != nullptr) daemon.history->keep_free(keep);
@@ -214,15 +225,15 @@ void reconfigure(const Reconfigured& daemon, const Config& next) {
     if (before == after) continue;
     differs = true;
     if (!setting.take) {
-      spdlog::warn("configuration: {}: {} -> {} needs a restart", setting.name, before, after);
+      spdlog::warn("configuration: {}: {} -> {} requires a restart", setting.name, before, after);
     } else if (const Taken taken = setting.take(daemon, next); !taken) {
-      spdlog::error("configuration: {} stays {} and does not become {}: {}", setting.name, before,
+      spdlog::error("configuration: cannot change {} from {} to {}: {}", setting.name, before,
                     after, taken.error());
     } else {
       spdlog::info("configuration: {}: {} -> {}", setting.name, before, after);
     }
   }
-  if (!differs) spdlog::info("configuration: nothing is new in {}", next.config_file);
+  if (!differs) spdlog::info("configuration: no changes in {}", next.config_file);
 }
 
 }  // namespace vxs::daemon

@@ -44,4 +44,7 @@ struct Setting {
 /// that it needs a restart. Only between two requests.
 void reconfigure(const Reconfigured& daemon, const config::Config& next);
 
+/// Sets the log level of this process. Call it after logging::start().
+void set_log_level(config::LogLevel level);
+
 }  // namespace vxs::daemon

@@ -8,8 +8,10 @@
 
 #include "daemon/app/checkpoints.hh"
 #include "daemon/app/initial_tree.hh"
+#include "daemon/app/plural.hh"
 #include "daemon/update/from_oxenstored.hh"
 #include "daemon/update/take_over.hh"
+#include "store/byte_size.hh"
 
 namespace vxs::daemon {
 
@@ -41,12 +43,14 @@ process::StartResult<RecoveredState> Recovery::run() {
   for (const std::string& left : {swap::stream_path(), swap::dump_path()}) {
     if (!report.fresh || !world_.env.exists(left)) continue;
     spdlog::warn(
-        "the store begins empty, and {} has the state of the daemon before: `vxs import` reads it",
+        "starting with an empty store, but {} contains the previous daemon's state; load it with "
+        "`vxs import`",
         left);
   }
-  spdlog::info("recovered {} nodes at Seq {} (checkpoint {}, {} records replayed, {} bytes cut)",
-               state_.head->tree().node_count(), report.last_seq, report.checkpoint_seq,
-               report.records_replayed, report.bytes_cut);
+  spdlog::info("recovered {} at #{} (checkpoint #{}, {} replayed, {} truncated)",
+               plural(state_.head->tree().node_count(), "node"), report.last_seq,
+               report.checkpoint_seq, plural(report.records_replayed, "record"),
+               store::format_size(report.bytes_cut));
   return std::move(state_);
 }
 
@@ -88,9 +92,9 @@ process::StartResult<void> Recovery::open_journal() {
                                                      state_.journal->last_seq());
   if (!state_.report.damage.empty()) {
     spdlog::error(
-        "THE JOURNAL IS DAMAGED: {}. Serving reads of the state at Seq {}, before the "
-        "damage; every write is refused with EIO and nothing in {} is changed. `vxs fsck` says "
-        "what is wrong; to go on for good, move that directory away and start again: {}",
+        "THE JOURNAL IS DAMAGED: {}. Serving the last intact state (#{}) read-only; writes fail "
+        "with EIO and {} is left unchanged. Run `vxs fsck` for details. To recover, move that "
+        "directory away and restart: {}",
         state_.report.damage, state_.report.last_seq, options_.directory, after_moving_away());
   }
   return {};
@@ -99,13 +103,13 @@ process::StartResult<void> Recovery::open_journal() {
 /// What a start finds when the damaged journal's directory is gone.
 std::string_view Recovery::after_moving_away() const {
   if (!world_.config.history || !world_.env.exists(world_.config.history_dir())) {
-    return "the store then begins empty, for there is no history to take it from: save what you "
-           "need first";
+    return "the store will start empty because there is no history to restore it from, so save any "
+           "data you need first";
   }
   if (!options_.keep_after_reboot) {
-    return "the store then begins empty, or with --after-reboot keep as the history has it";
+    return "the store will start empty, or from the history with --on-reboot restore";
   }
-  return "the state then comes from the history";
+  return "the state will be restored from the history";
 }
 
 /// The state comes from Git when there is neither journal nor checkpoint, and when both end before
@@ -129,8 +133,8 @@ std::optional<HistoryLine> Recovery::compare_with_history() {
     if (lost_nothing && report.history == store::HistoryMark{}) return std::nullopt;
     state_.writes_history = false;
     spdlog::error(
-        "the history in {} cannot be read ({}), and may have more than the journal: none is "
-        "written until the next start. Mend it (git fsck), or move it away, and start again",
+        "cannot read the history in {} ({}), which may be ahead of the journal; history is "
+        "disabled until the next start. Repair it (git fsck) or move it away, then restart",
         world_.config.history_dir(), newest.error().message);
     return std::nullopt;
   }
@@ -142,7 +146,8 @@ std::optional<HistoryLine> Recovery::compare_with_history() {
   }
   const HistoryLine line = compare_lines(report.history, *newest, last);
   if (line == HistoryLine::kAhead) {
-    spdlog::warn("journal and checkpoints end at Seq {}, the history at {}", last, *newest);
+    spdlog::warn("the journal and checkpoints end at #{}, but the history ends at #{}", last,
+                 *newest);
   }
   if (line == HistoryLine::kForeign) {
     state_.history = {
@@ -156,8 +161,8 @@ process::StartResult<void> Recovery::leave_history_behind() {
   const Seq last = state_.journal->last_seq();
   const Seq newest = state_.history.anew_from - 1;
   spdlog::warn(
-      "the history ends at Seq {}, and is not of this state (Seq {}), which was kept without it: "
-      "the state stays, and the history goes on from it",
+      "the history (at #{}) has diverged from the current state (at #{}), which was written with "
+      "history disabled; keeping the state and continuing the history from it",
       newest, last);
   if (newest < last) return {};
   const store::Tree tree = state_.head->tree();
@@ -167,8 +172,8 @@ process::StartResult<void> Recovery::leave_history_behind() {
   is_renumbered_ = written.has_value();
   if (!written) {
     spdlog::error(
-        "history is off until the next start: the state cannot be written with numbers above the "
-        "history's ({})",
+        "history is disabled until the next start: cannot write a checkpoint with a sequence "
+        "number beyond the history ({})",
         written.error().what);
     state_.writes_history = false;
   }
@@ -200,20 +205,19 @@ void Recovery::take_tree_from_history(const store::OlderState& older) {
   std::vector<std::string> missing;
   const auto seq = store::load_tree_from_history(repository, world_.perms, tree, missing, &older);
   if (!seq) {
-    go_on_without_history(
-        state_.report.fresh ? "the store begins empty" : "the store is what the journal has of it",
-        seq.error().message);
+    go_on_without_history(state_.report.fresh ? "starting with an empty store"
+                                              : "using the older state from the journal",
+                          seq.error().message);
     return;
   }
   spdlog::warn(
-      "{}: tree and permissions are those of the newest commit in {}; generations begin at {}",
+      "{}: restored nodes and permissions from the latest commit in {}; generations start at {}",
       what_is_lost(), repository, *seq);
   for (const auto& path : missing) {
-    spdlog::warn(
-        "history does not have the value of {}{}", path,
-        tree.find(path)->value().empty()
-            ? ""
-            : fmt::format(": it is that of Seq {}, and may have changed since", older.seq));
+    spdlog::warn("the history does not contain the value of {}{}", path,
+                 tree.find(path)->value().empty()
+                     ? ""
+                     : fmt::format("; using its value at #{}, which may be stale", older.seq));
   }
   is_from_history_ = true;
   state_.history.taken_at = *seq;
@@ -232,11 +236,11 @@ bool Recovery::history_is_of_this_boot() const {
 void Recovery::begin_above_history() {
   const auto newest = newest_in_history();
   if (!newest) {
-    go_on_without_history("the store begins empty", newest.error().message);
+    go_on_without_history("starting with an empty store", newest.error().message);
   } else if (*newest != 0) {
     options_.begin_above = *newest + store::kSeqJump;
-    spdlog::info("{}: the store begins empty; what it was is in {}", what_is_lost(),
-                 world_.config.history_dir());
+    spdlog::info("{}: starting with an empty store; the previous state remains in {}",
+                 what_is_lost(), world_.config.history_dir());
   }
 }
 
@@ -247,8 +251,8 @@ void Recovery::go_on_without_history(std::string_view state, std::string_view er
   if (newest && *newest == 0) return;  // it has nothing yet
   state_.writes_history = false;
   spdlog::error(
-      "{}, and the history in {} cannot be read ({}): {}, and no history is written until the next "
-      "start. Mend it (git fsck), or move it away, and start again",
+      "{}, and the history in {} is unreadable ({}): {}; history is disabled until the next start. "
+      "Repair it (git fsck) or move it away, then restart",
       what_is_lost(), world_.config.history_dir(), error, state);
 }
 
@@ -256,13 +260,12 @@ void Recovery::go_on_without_history(std::string_view state, std::string_view er
 /// next start would then not find what was acknowledged.
 void Recovery::refuse_writes(Seq seq, store::Tree tree, const store::IoError& error) {
   store::RecoveryReport& report = state_.report;
-  report.damage = fmt::format("the state is the history's, and could not be written to {} ({})",
+  report.damage = fmt::format("cannot write the state restored from the history to {} ({})",
                               options_.directory, error.what);
   report.fresh = false;
   report.last_seq = seq;
-  spdlog::error(
-      "READ-ONLY: {}. Every write is refused until the daemon is started again and finds room",
-      report.damage);
+  spdlog::error("READ-ONLY: {}. Writes fail until the daemon is restarted with enough free space",
+                report.damage);
   state_.journal =
       store::make_refusing_journal(world_.env, options_, seq, {error.code, report.damage});
   state_.head =

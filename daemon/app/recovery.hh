@@ -69,7 +69,7 @@ class Recovery {
   process::StartResult<void> recover_from_history();
   /// Leaves a checkpoint for open_journal(), or a journal that refuses writes.
   void take_tree_from_history(const store::OlderState& older);
-  /// For --after-reboot empty: only the numbers go on.
+  /// For --on-reboot reset: only the numbers go on.
   void begin_above_history();
   [[nodiscard]] bool history_is_of_this_boot() const;
   void go_on_without_history(std::string_view state, std::string_view error);
@@ -81,8 +81,8 @@ class Recovery {
   }
   /// Why the state is looked for in Git.
   [[nodiscard]] std::string_view what_is_lost() const noexcept {
-    return state_.report.fresh ? "no journal and no checkpoint found"
-                               : "the journal does not have the newest records";
+    return state_.report.fresh ? "no journal or checkpoint found"
+                               : "the journal is missing the latest records";
   }
 
   World world_;

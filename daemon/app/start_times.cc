@@ -32,9 +32,9 @@ void StartTimes::mark(std::string_view step) {
 }
 
 std::string StartTimes::sentence() const {
-  return fmt::format("{:.1f} ms after main() at {:.6f} s of the monotonic clock: {}",
-                     milliseconds(last_ - begin_), milliseconds(begin_.time_since_epoch()) / 1000,
-                     steps_);
+  return fmt::format(
+      "start-up took {:.1f} ms from main() at {:.6f} s (monotonic); wall/CPU ms per step: {}",
+      milliseconds(last_ - begin_), milliseconds(begin_.time_since_epoch()) / 1000, steps_);
 }
 
 }  // namespace vxs::daemon

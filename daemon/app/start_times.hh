@@ -13,8 +13,7 @@ class StartTimes {
   StartTimes();
   /// Books the time since the last mark under the name `step`, one word.
   void mark(std::string_view step);
-  /// "12.3 ms after main() at 4567.891234 s of the monotonic clock: options
-  /// 0.4/0.3, state …", each step with its ms and how many of them this thread had a CPU.
+  /// Returns the total time, and the wall-clock and CPU time of each step, as one log line.
   [[nodiscard]] std::string sentence() const;
 
  private:

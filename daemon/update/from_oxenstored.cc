@@ -270,9 +270,10 @@ std::vector<std::string> options_to_go_on(const Oxenstored& former, const config
   }
   const std::string directory = config.long_directories ? "" : long_directory(tree);
   if (!directory.empty()) {
-    options.insert(options.end(), {"--long-directories", "on"});
-    notes.push_back("the directory " + protocol::escaped(directory) +
-                    " is sent in one reply, as before; the next boot needs --long-directories on");
+    options.insert(options.end(), {"--large-directory-replies", "on"});
+    notes.push_back(
+        "the directory " + protocol::escaped(directory) +
+        " is sent in one reply, as before; the next boot needs --large-directory-replies on");
   }
   return options;
 }

@@ -20,8 +20,8 @@ namespace vxs::swap {
 /// The other way: what is published in a slot. It names no descriptor and no port.
 [[nodiscard]] store::migration::LiveConnection read_slot(const daemon::SessionSlot& slot);
 
-/// A reply that was not sent whole is longer than the protocol allows (long-directories). The
-/// stream cannot say how much of it is missing, and no C daemon takes it.
+/// A reply that was not sent whole is longer than the protocol allows (large-directory-replies).
+/// The stream cannot say how much of it is missing, and no C daemon takes it.
 [[nodiscard]] bool owes_long_reply(const daemon::SessionSlot& slot);
 
 /// `rest` is the end of a frame whose beginning was sent and is unknown. Returns 1 to 16 bytes that

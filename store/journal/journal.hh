@@ -45,7 +45,7 @@ struct JournalOptions {
   std::uint64_t segment_bytes = 16u << 20;
   std::uint64_t budget_bytes = 256u << 20;  ///< all segments together
   std::string boot_id;  ///< names the boot; segments of another boot are history, not state
-  bool keep_after_reboot = true;  ///< --after-reboot keep|empty
+  bool keep_after_reboot = true;  ///< --on-reboot restore|reset
   /// Not 0: ignore the state in the directory and begin with an empty one, as after a reboot. New
   /// records get numbers above this one, and above all that are found.
   Seq begin_above = 0;

@@ -114,7 +114,7 @@ std::string configured(const std::string& text) {
 /// A journal that a flood uses up. (Segments of the usual size would fill it from the start.)
 class SmallJournal : public History {
  protected:
-  SmallJournal() : History({"--config", configured("journal-budget-mib = 16\n")}) {}
+  SmallJournal() : History({"--config", configured("journal-max-size = '16M'\n")}) {}
 };
 
 TEST_F(History, ACommitFloodIsFoldedAndOthersAreServed) {
@@ -248,10 +248,10 @@ class Share : public History {
  protected:
   static constexpr int kSixteenth = 16;
   Share()
-      : History({"--config", configured(kFloodSeconds != nullptr
-                                            ? ""
-                                            : "[history]\nguest-mib = 4\nguest-daily-mib = 6\n")}) {
-  }
+      : History({"--config",
+                 configured(kFloodSeconds != nullptr
+                                ? ""
+                                : "[history]\nguest-burst = '4M'\nguest-rate = '6M/day'\n")}) {}
 
   static std::string random_text(std::size_t size) {
     static std::mt19937_64 random{1};
@@ -352,7 +352,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
 class Redacted : public History {
  protected:
   Redacted()
-      : History({"--after-reboot", "keep", "--config",
+      : History({"--on-reboot", "restore", "--config",
                  configured("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/pw']\n")}) {}
 };
 
@@ -395,7 +395,8 @@ TEST_F(Redacted, SecretsAreInNoObjectOfTheRepositoryAndLiveOnInCheckpoints) {
   reconnect_dom0();
   EXPECT_EQ(read(dom0(), "/keys/1/pw"), "");
   EXPECT_EQ(read(dom0(), "/keys/1/other"), "v");
-  const std::string missing = "history does not have the value of /local/domain/2/data/password";
+  const std::string missing =
+      "the history does not contain the value of /local/domain/2/data/password";
   EXPECT_TRUE(eventually([&] { return daemon().output().find(missing) != std::string::npos; }));
   ASSERT_EQ(rm(dom0(), "/keys"), kOk);
 }

@@ -143,7 +143,7 @@ class Room : public Abuse {
 std::string smallest_budget() {
   static const TempDir directory("/dev/shm");
   std::string path = directory.path() + "/budget.toml";
-  std::ofstream(path) << "journal-budget-mib = 4\n";
+  std::ofstream(path) << "journal-max-size = '4M'\n";
   return path;
 }
 

@@ -133,17 +133,16 @@ class Host {
  private:
   void read_log(Run& run, Clock::time_point killed) const {
     std::string log = supervised_.log();
-    for (int i = 0; i < 100 && log.rfind("starting it again") > log.rfind("monotonic clock: ");
-         ++i) {
+    for (int i = 0; i < 100 && log.rfind("starting it again") > log.rfind("ms per step: "); ++i) {
       ::usleep(10'000);
       log = supervised_.log();
     }
-    const std::string began = last_after(log, "after main() at ", " s");
+    const std::string began = last_after(log, "from main() at ", " s");
     if (began != "?") {
       run.main_ms = 1000 * std::stod(began) - milliseconds(killed.time_since_epoch());
     }
-    run.steps = last_after(log, "monotonic clock: ", "\n");
-    run.replayed = last_after(log, "(checkpoint ", " records");
+    run.steps = last_after(log, "ms per step: ", "\n");
+    run.replayed = last_after(log, "(checkpoint ", " record");
     run.replayed = run.replayed.substr(run.replayed.rfind(' ') + 1);
   }
 

@@ -37,6 +37,7 @@ Supervised::~Supervised() { end(); }
 
 void Supervised::start() {
   Command command = supervised_command(vxenstored_command(directory_.path(), paths_), paths_);
+  command.arguments.insert(command.arguments.end(), {"--log-level", "debug"});  // start-up timings
   if (guests_) {
     std::replace(command.arguments.begin(), command.arguments.end(), std::string("off"),
                  std::string("on"));

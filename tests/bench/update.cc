@@ -158,7 +158,7 @@ class Host {
     const std::string log = supervised_.log();
     run.daemon_ms = last_after(log, "clients waited ", " ms");
     run.stopping = last_after(log, "the old one stopped within ", " ms");
-    run.steps = last_after(log, "monotonic clock: ", "\n");
+    run.steps = last_after(log, "ms per step: ", "\n");
     return run;
   }
 

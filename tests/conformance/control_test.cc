@@ -87,6 +87,13 @@ TEST_F(Control, H2_I10_LogfileTracesRequestsAndLogTurnsItOffAndOn) {
   EXPECT_EQ(client_.control({"logfile", "/no/such/directory/file"}), "!ENOENT");
 }
 
+TEST_F(Control, LogfileMaxSizeNeedsAUnit) {
+  const std::string file = daemon().dir() + "/limited";
+  EXPECT_EQ(client_.control({"logfile", file, "max-size=64"}), "!EINVAL");
+  EXPECT_EQ(client_.control({"logfile", file, "max-size=64M"}), "OK");
+  EXPECT_EQ(client_.control({"log", "off"}), "OK");
+}
+
 TEST_F(Control, H2_MemreportIsAppended) {
   const std::string file = daemon().dir() + "/memory";
   ASSERT_EQ(client_.control({"memreport", file}), "OK");

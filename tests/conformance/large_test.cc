@@ -172,7 +172,7 @@ class LongDirectories : public testing::Test {
     return expected;
   }
 
-  SupervisedDaemon daemon{{.args = {"--long-directories", "on"}, .parent_dir = "/dev/shm"}};
+  SupervisedDaemon daemon{{.args = {"--large-directory-replies", "on"}, .parent_dir = "/dev/shm"}};
   Client client{daemon.socket_path()};
 };
 

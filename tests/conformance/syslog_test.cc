@@ -146,7 +146,7 @@ class DaemonLog : public testing::TestWithParam<const char*> {
   void start() {
     ChildProcess parent(
         {.argv = {support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored", "--xen", "off",
-                  "--connections", GetParam(), "--pid-file", dir_.path() + "/pid", "-V"},
+                  "--preserve-connections", GetParam(), "--pid-file", dir_.path() + "/pid", "-V"},
          .env = {{"XENSTORED_RUNDIR", dir_.path()}},
          .unset = {"XENSTORED_PATH", "NOTIFY_SOCKET"},
          .output = dir_.path() + "/output"});
@@ -166,10 +166,10 @@ TEST_P(DaemonLog, I8_LinesReachSyslogAsXenstoredOfFacilityDaemon) {
   const auto warning = syslog_.next("option -V,--verbose");
   ASSERT_TRUE(warning);
   EXPECT_EQ(warning->priority, kWarning);
-  const auto serving = syslog_.next("ms after main()");
+  const auto serving = syslog_.next(" ready: ");
   ASSERT_TRUE(serving);
   EXPECT_EQ(serving->priority, kInfo);
-  const bool kept = std::string_view(GetParam()) == "kept";
+  const bool kept = std::string_view(GetParam()) == "on";
   EXPECT_EQ(serving->pid == pid_, !kept) << "the process that says it";
   if (kept) {
     ASSERT_GT(serving->pid, 1);
@@ -178,7 +178,7 @@ TEST_P(DaemonLog, I8_LinesReachSyslogAsXenstoredOfFacilityDaemon) {
     ASSERT_TRUE(died);
     EXPECT_EQ(died->priority, kError);
     EXPECT_EQ(died->pid, pid_);
-    ASSERT_TRUE(syslog_.next("ms after main()")) << "and the next daemon's";
+    ASSERT_TRUE(syslog_.next(" ready: ")) << "and the next daemon's";
   }
   ASSERT_EQ(::kill(pid_, SIGTERM), 0);
   EXPECT_TRUE(syslog_.next("stopping: "));
@@ -186,9 +186,9 @@ TEST_P(DaemonLog, I8_LinesReachSyslogAsXenstoredOfFacilityDaemon) {
 
 // It has no terminal, and the supervisor knows the status only.
 TEST_P(DaemonLog, Bug_I8_SaysWhyADaemonIsNotStartedAgain) {
-  if (std::string_view(GetParam()) != "kept") GTEST_SKIP() << "nobody starts it again";
+  if (std::string_view(GetParam()) != "on") GTEST_SKIP() << "nobody starts it again";
   ASSERT_NO_FATAL_FAILURE(start());
-  const auto serving = syslog_.next("ms after main()");
+  const auto serving = syslog_.next(" ready: ");
   ASSERT_TRUE(serving);
   const std::string journal = dir_.path() + "/journal";
   // A daemon that runs would make the directory anew, or complain of it in the next one's place.
@@ -201,17 +201,17 @@ TEST_P(DaemonLog, Bug_I8_SaysWhyADaemonIsNotStartedAgain) {
   std::filesystem::rename(journal + "-aside", journal);
   ASSERT_TRUE(why);
   EXPECT_EQ(why->priority, kCritical);
-  EXPECT_TRUE(syslog_.next("ms after main()"));
+  EXPECT_TRUE(syslog_.next(" ready: "));
 }
 
 TEST_P(DaemonLog, Bug_I8_SaysNothingOfServingWhereASecondStartDoesNot) {
   ASSERT_NO_FATAL_FAILURE(start());
-  ASSERT_TRUE(syslog_.next("ms after main()"));
+  ASSERT_TRUE(syslog_.next(" ready: "));
   ASSERT_NO_FATAL_FAILURE(start());
-  EXPECT_EQ(syslog_.rest().find("serving"), std::string::npos);
+  EXPECT_EQ(syslog_.rest().find(" ready: "), std::string::npos);
 }
 
-INSTANTIATE_TEST_SUITE_P(Connections, DaemonLog, testing::Values("kept", "volatile"),
+INSTANTIATE_TEST_SUITE_P(Connections, DaemonLog, testing::Values("on", "off"),
                          [](const auto& one) { return std::string(one.param); });
 
 }  // namespace

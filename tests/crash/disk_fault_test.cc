@@ -218,7 +218,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AStartFromTheHistoryServesReads) {
   ASSERT_NO_FATAL_FAILURE(leave_the_history_only());
   mount_->fill();
   restart();
-  EXPECT_TRUE(said("read-only for now")) << daemon_->output();
+  EXPECT_TRUE(said("read-only until the journal is writable again")) << daemon_->output();
   expect_acknowledged_is_there();
   EXPECT_EQ(write_next(), "ENOSPC");
   EXPECT_EQ(status_value(*client_, "journal"), "failing");
@@ -356,7 +356,7 @@ TEST_P(HistoryFault, HistoryReadOnly_TheStoreGoesOnAndHistoryContinues) {
 TEST_P(HistoryFault, Bug_AFullBudgetIsFreedHoweverSmallItIs) {
   const support::TempDir place("/dev/shm");
   const std::string config = place.path() + "/vxenstored.toml";
-  std::ofstream(config) << "journal-budget-mib = 4\n";
+  std::ofstream(config) << "journal-max-size = '4M'\n";
   daemon_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{
       .args = {"--durability", GetParam(), "--config", config}, .parent_dir = "/dev/shm"});
   client_ = std::make_unique<WireClient>(daemon_->socket_path());

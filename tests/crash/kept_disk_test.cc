@@ -247,7 +247,7 @@ class FailingDiskTest : public KeptDisk {
     for (auto& writer : writers_) writer->expect_what_was_acknowledged();
   }
 
-  static constexpr const char* kLost = "the journal lost the records above";
+  static constexpr const char* kLost = "the journal lost the unacknowledged records after";
 
   support::TempDir dir_;
   std::string page_file_;
@@ -404,7 +404,7 @@ TEST_P(HangingDiskTest, Bug_ADaemonThatWaitsForTheDiskIsNotKilledForItsSilence) 
   ASSERT_TRUE(support::eventually([&] { return disk_->struck != 0; }));
   process_->process().signal(SIGTERM);
   ASSERT_TRUE(support::eventually(
-      [&] { return says("the last records did not become safe") || says("the daemon hangs"); }));
+      [&] { return says("the latest records are not durable") || says("the daemon hangs"); }));
   disk_->kind = DiskFaultKind::kNone;
   EXPECT_FALSE(says("the daemon hangs"));
   EXPECT_EQ(process_->process().wait(support::kPatience), std::optional<int>(0));

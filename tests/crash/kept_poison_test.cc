@@ -60,7 +60,7 @@ TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
   std::string output;
   EXPECT_TRUE(eventually([&] {
     output = supervisor.output();
-    return output.find("the request is kept in ") != std::string::npos;  // the last sentence
+    return output.find("poison request saved to ") != std::string::npos;  // the last sentence
   }));
   expect_deaths(supervisor, 2);
   EXPECT_NE(output.find("with EIO"), std::string::npos) << output;
@@ -74,8 +74,8 @@ TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
        std::filesystem::directory_iterator(supervisor.state_dir() + "/poison")) {
     const std::string text = support::contents(entry.path());
     EXPECT_NE(text.find("payload: /c\\0here the planted"), std::string::npos) << text;
-    EXPECT_NE(text.find("died-of: a death of signal 6\n"), std::string::npos) << text;
-    EXPECT_NE(output.find("the request is kept in " + entry.path().string()), std::string::npos)
+    EXPECT_NE(text.find("crash-cause: a crash (signal 6)\n"), std::string::npos) << text;
+    EXPECT_NE(output.find("poison request saved to " + entry.path().string()), std::string::npos)
         << output;
   }
 }

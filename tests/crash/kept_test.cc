@@ -299,7 +299,7 @@ INSTANTIATE_TEST_SUITE_P(Durability, Kept, testing::Values("process", "disk"),
 
 TEST(KeptVolatile, ConnectionsEndWithTheDaemonAndNewOnesAreServed) {
   VxenstoredOptions options = with("process");
-  options.args.insert(options.args.end(), {"--connections", "volatile"});
+  options.args.insert(options.args.end(), {"--preserve-connections", "off"});
   SupervisedDaemon supervisor(options);
   WireClient one(supervisor.socket_path());
   ASSERT_EQ(one.call(support::kWrite, zstrings({"/a"}) + "1").error(), "");

@@ -72,7 +72,7 @@ class LostJournal : public testing::Test {
 
   support::FakeMachine machine_;
   VxenstoredProcess daemon_{
-      {.args = {"--after-reboot", "keep"}, .parent_dir = "/dev/shm", .machine = machine_.dir()}};
+      {.args = {"--on-reboot", "restore"}, .parent_dir = "/dev/shm", .machine = machine_.dir()}};
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
 

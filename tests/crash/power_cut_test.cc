@@ -102,7 +102,7 @@ TEST_F(PowerCut, WhatWasAcknowledgedIsThereAfterTheReboot) {
   std::ofstream(boot) << "boot-1\n";
   const std::string library =
       support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so";
-  VxenstoredProcess daemon({.args = {"--durability", "disk", "--after-reboot", "keep"},
+  VxenstoredProcess daemon({.args = {"--durability", "disk", "--on-reboot", "restore"},
                             .env = {{"LD_PRELOAD", library}, {"OTHER_BOOT", boot}},
                             .parent_dir = dir_.path() + "/mounted"});
   for (int cut = 0; cut < 3; ++cut) {
@@ -130,7 +130,7 @@ TEST_F(PowerCut, WhatWasAcknowledgedIsThereAfterTheReboot) {
     const Ext4Disk left(copy_, dir_.path() + "/left");
     const std::string place = dir_.path() + "/left/" + fs::path(daemon.dir()).filename().string();
     VxenstoredProcess next(
-        {.args = {"--durability", "disk", "--after-reboot", "keep", "--state-dir", place + "/state",
+        {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir", place + "/state",
                   "--journal-dir", place + "/journal"},
          .env = {{"LD_PRELOAD", library}, {"OTHER_BOOT", boot}}});
     WireClient later(next.socket_path());

@@ -40,7 +40,7 @@ class Reboot : public testing::TestWithParam<Kind> {
   VxenstoredOptions options() {
     begin_boot("boot-1");
     VxenstoredOptions options;
-    options.args = {"--durability", GetParam().durability, "--after-reboot", "empty"};
+    options.args = {"--durability", GetParam().durability, "--on-reboot", "reset"};
     options.parent_dir = GetParam().parent_dir;
     options.env = {
         {"LD_PRELOAD", support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so"},
@@ -160,7 +160,7 @@ class LostJournal : public testing::Test {
   std::string log_after(const std::string& after_reboot, bool it_could_write) {
     VxenstoredOptions options;
     options.parent_dir = "/dev/shm";
-    options.args = {"--after-reboot", after_reboot};
+    options.args = {"--on-reboot", after_reboot};
     VxenstoredProcess daemon(options);
     {
       WireClient client(daemon.socket_path());
@@ -188,7 +188,7 @@ class LostJournal : public testing::Test {
 
 TEST_F(LostJournal, Bug_AStoreThatBeginsEmptyIsNoLossOfChangesToHistory) {
   for (const bool it_could_write : {true, false}) {
-    const std::string log = log_after("empty", it_could_write);
+    const std::string log = log_after("reset", it_could_write);
     EXPECT_NE(log.find(": journal and checkpoints were lost\n"), std::string::npos) << log;
     EXPECT_EQ(log.find("Changes:"), std::string::npos) << log;
   }
@@ -196,7 +196,7 @@ TEST_F(LostJournal, Bug_AStoreThatBeginsEmptyIsNoLossOfChangesToHistory) {
 
 // The next daemon spoke of 2^32 lost changes.
 TEST_F(LostJournal, Bug_AStateThatIsTheHistorysOwnIsCalledSoAlsoByTheNextDaemon) {
-  const std::string log = log_after("keep", false);
+  const std::string log = log_after("restore", false);
   EXPECT_NE(log.find(", 0 changes, journal and checkpoints were lost, the state is this history's"),
             std::string::npos)
       << log;
@@ -205,9 +205,9 @@ TEST_F(LostJournal, Bug_AStateThatIsTheHistorysOwnIsCalledSoAlsoByTheNextDaemon)
 // What a daemon did beside a history that it could not read was older than that, by the numbers:
 // the next one, which could, put the old state in its place.
 TEST_F(LostJournal, Bug_WhatWasDoneBesideAnUnreadableHistoryStays) {
-  for (const std::string after_reboot : {"empty", "keep"}) {
+  for (const std::string after_reboot : {"reset", "restore"}) {
     SCOPED_TRACE(after_reboot);
-    VxenstoredProcess daemon({.args = {"--after-reboot", after_reboot}, .parent_dir = "/dev/shm"});
+    VxenstoredProcess daemon({.args = {"--on-reboot", after_reboot}, .parent_dir = "/dev/shm"});
     const auto write = [&](const std::string& value) {
       WireClient client(daemon.socket_path());
       EXPECT_EQ(client.call(support::kWrite, zstrings({"/a"}) + value).error(), "");
@@ -245,7 +245,7 @@ TEST(HistoryAhead, Bug_RedactedValuesOfTheCheckpointAreNotLost) {
   const std::string config = place.path() + "/vxenstored.toml";
   std::ofstream(config) << "[history]\nredact = [\"/secret\"]\n";
   VxenstoredProcess daemon(
-      {.args = {"--durability", "memory", "--after-reboot", "keep", "--config", config},
+      {.args = {"--durability", "memory", "--on-reboot", "restore", "--config", config},
        .parent_dir = "/dev/shm"});
   const auto write = [&](const std::string& path) {
     WireClient client(daemon.socket_path());
@@ -261,14 +261,15 @@ TEST(HistoryAhead, Bug_RedactedValuesOfTheCheckpointAreNotLost) {
   EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "v");
   EXPECT_EQ(client.call(support::kRead, zstrings({"/secret"})).payload, "v");
   EXPECT_TRUE(support::eventually([&] {
-    return daemon.output().find("history does not have the value of /secret") != std::string::npos;
+    return daemon.output().find("history does not contain the value of /secret") !=
+           std::string::npos;
   }));
 }
 
-// --after-reboot empty is of reboots: there was none.
+// --on-reboot reset is of reboots: there was none.
 TEST(HistoryAhead, Bug_AKillWithoutARebootKeepsTheStateThatWasCheckpointed) {
   VxenstoredProcess daemon(
-      {.args = {"--durability", "memory", "--after-reboot", "empty"}, .parent_dir = "/dev/shm"});
+      {.args = {"--durability", "memory", "--on-reboot", "reset"}, .parent_dir = "/dev/shm"});
   const auto write = [&](const std::string& path) {
     WireClient client(daemon.socket_path());
     ASSERT_EQ(client.call(support::kWrite, zstrings({path}) + "v").error(), "");
@@ -290,7 +291,7 @@ TEST(HistoryAhead, Bug_AKillWithoutARebootKeepsTheStateThatWasCheckpointed) {
 // then, too.
 TEST(HistoryAhead, Bug_WhatWasDoneWhileItCouldNotBeReadStays) {
   VxenstoredProcess daemon(
-      {.args = {"--durability", "memory", "--after-reboot", "keep"}, .parent_dir = "/dev/shm"});
+      {.args = {"--durability", "memory", "--on-reboot", "restore"}, .parent_dir = "/dev/shm"});
   const auto write = [&](const std::string& value) {
     WireClient client(daemon.socket_path());
     ASSERT_EQ(client.call(support::kWrite, zstrings({"/a"}) + value).error(), "");

@@ -267,7 +267,7 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAl
       EXPECT_GT(node.generation, highest_generation(before)) << path;
     }
   }
-  expect_said_since(mark, "newest commit");
+  expect_said_since(mark, "latest commit");
   expect_it_goes_on(highest_generation(after));
   expect_still_on_main(head);
   // Numbers were left out, no records lost: the commit says so.
@@ -414,13 +414,13 @@ TEST_P(Recovery, DamagedJournal_SaysWhatAStartWithoutItWouldHave) {
     daemon_.options().args.insert(daemon_.options().args.end(), more.begin(), more.end());
     const auto mark = daemon_.output().size();
     daemon_.restart();
-    expect_said_since(mark, "start again: " + sentence);
+    expect_said_since(mark, "restart: " + sentence);
   };
-  says({}, "the state then comes from the history");
-  says({"--after-reboot", "empty"},
-       "the store then begins empty, or with --after-reboot keep as the history has it");
+  says({}, "the state will be restored from the history");
+  says({"--on-reboot", "reset"},
+       "the store will start empty, or from the history with --on-reboot restore");
   says({"--history", "off"},
-       "the store then begins empty, for there is no history to take it from");
+       "the store will start empty because there is no history to restore it from");
   // And so it is.
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());

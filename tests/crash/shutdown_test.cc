@@ -40,7 +40,7 @@ TEST(Shutdown, Bug_WhatHappensWhileHistoryIsPumpedIsFlushed) {
   const auto status = daemon.terminate();
   toolstack.join();
   EXPECT_EQ(status, 0);
-  EXPECT_EQ(daemon.output().find("did not become safe"), std::string::npos) << daemon.output();
+  EXPECT_EQ(daemon.output().find("are not durable"), std::string::npos) << daemon.output();
 }
 
 }  // namespace

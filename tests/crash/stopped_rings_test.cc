@@ -39,8 +39,8 @@ std::string built(const std::string& program) {
 
 class StoppedRings : public testing::TestWithParam<const char*> {
  protected:
-  explicit StoppedRings(const std::string& connections = "kept")
-      : process_({.args = {"--durability", GetParam(), "--connections", connections},
+  explicit StoppedRings(const std::string& connections = "on")
+      : process_({.args = {"--durability", GetParam(), "--preserve-connections", connections},
                   .parent_dir = "/dev/shm",
                   .wrapper = {built("/daemon/vxenstored-supervise"), "--backoff-max", "0", "--",
                               built("/tests/crash/crash_runner"), control_},
@@ -193,7 +193,7 @@ INSTANTIATE_TEST_SUITE_P(Durability, StoppedRings, testing::Values("process", "d
 // Their sessions are private to the daemon.
 class VolatileRings : public StoppedRings {
  protected:
-  VolatileRings() : StoppedRings("volatile") {}
+  VolatileRings() : StoppedRings("off") {}
 };
 
 TEST_P(VolatileRings, AGuestGoesOnAfterAnOrderlyEnd) {

@@ -184,7 +184,7 @@ TEST_F(Health, CrashesAreReportedWithCountSignalAndTime) {
 }
 
 TEST_F(Health, CrashesAreRecordedWithVolatileConnections) {
-  start({"--connections", "volatile"});
+  start({"--preserve-connections", "off"});
   crash(SIGKILL);
   EXPECT_THAT(what("daemon-crashed"), HasSubstr("SIGKILL"));
 }

@@ -23,7 +23,7 @@ class VxsRetentionTest : public HistoryFixture {
     reopen();
     scenario.keep_versions = false;
     scenario.time_step_us = 20'000'000;
-    std::ofstream(config) << "[history]\nsize = \"64M\"\n";
+    std::ofstream(config) << "[history]\nmax-size = \"64M\"\n";
   }
   void write(int changes) {
     for (int i = 0; i < changes; ++i) {

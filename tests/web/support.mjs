@@ -19,7 +19,7 @@ export const patienceMs = Number(process.env.VXS_PAGE_PATIENCE_MS ?? 300_000);
 export async function startDaemon(dir) {
   const environment = { ...process.env, XENSTORED_RUNDIR: dir, XENSTORED_PATH: `${dir}/socket` };
   // With volatile connections, the page does not warn that there is no supervisor.
-  const options = ['--no-fork', '--xen', 'off', '--connections', 'volatile', '--pid-file', `${dir}/pid`];
+  const options = ['--no-fork', '--xen', 'off', '--preserve-connections', 'off', '--pid-file', `${dir}/pid`];
   const child = spawn(`${build}/daemon/vxenstored`, options, {
     env: environment,
     stdio: 'inherit',

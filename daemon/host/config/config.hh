@@ -38,6 +38,9 @@ enum class XenMode : std::uint8_t {
   kOff,   ///< sockets only, do not look
 };
 
+/// The least severe messages that are logged (--log-level).
+enum class LogLevel : std::uint8_t { kError, kWarning, kInfo, kDebug };
+
 /// Plain values. Every path is absolute. Built by parse_config() (options.hh) or resolve()
 /// (settings.hh); the initialisers here are the defaults of what has a fixed one.
 struct Config {
@@ -69,6 +72,8 @@ struct Config {
   /// Trace switches "+io", "-obj", … to apply in this order to the default, obj and io (I10).
   std::vector<std::string> trace_control;
 
+  LogLevel log_level = LogLevel::kInfo;
+
   /// Fork into the background. Default true; -N makes it false.
   bool daemonize = true;
   /// -U: this process was a C daemon until now, which left its state and descriptors (hot swap).
@@ -86,18 +91,18 @@ struct Config {
   std::vector<std::string> redact;
   /// Also redacts kSecrets, and masks credentials inside other values. Default true.
   bool redact_secrets = true;
-  /// What each guest may add to the Git history at once, MiB; 0: any amount.
-  std::uint32_t guest_mib = 64;
-  /// And then each day.
-  std::uint32_t guest_daily_mib = 100;
+  /// Per-guest history quota, a token bucket: its capacity (0: unlimited) and its refill rate.
+  std::uint64_t guest_burst_bytes = std::uint64_t{64} << 20U;
+  std::uint64_t guest_bytes_per_day = std::uint64_t{100} << 20U;
   /// When a reply may leave. Default process.
   store::Durability durability = store::Durability::kProcess;
   /// Default auto.
   AfterReboot after_reboot = AfterReboot::kAuto;
   /// Default auto.
   XenMode xen = XenMode::kAuto;
-  /// Clients stay connected when the daemon dies and is started again; false: "volatile". Default
-  /// true; false with durability memory, which has nothing for them to come back to.
+  /// Clients stay connected when the daemon dies and is started again; false: they are
+  /// disconnected. Default true; false with durability memory, which has nothing for them to come
+  /// back to.
   bool keep_connections = true;
   /// Sockets are sent all of a directory in one reply, also where that is over 4,096 bytes. Default
   /// false.

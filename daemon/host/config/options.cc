@@ -22,8 +22,15 @@ namespace vxs::config {
 namespace {
 
 constexpr std::string_view kProgram = "vxenstored";
+constexpr const char* kCheckOption = "--check-config";
 
 using OnValue = std::function<void(const std::string&)>;
+
+CLI::ValidationError invalid_value(const std::string& option, const std::string& value,
+                                   std::string_view expected) {
+  return CLI::ValidationError("invalid value '" + value + "' for " + option + ": expected " +
+                              std::string(expected));
+}
 
 /// An option with one argument. The function runs at once, so that the order on the command line
 /// decides (-E 5 -Q nodes=7), and of several the last one counts, as with getopt.
@@ -41,7 +48,7 @@ void add_word(CLI::App& app, const std::string& name, const char* argument, cons
               T& target) {
   add_value(app, name.c_str(), argument, help, [=, &target](const std::string& word) {
     const auto value = parse(word);
-    if (!value) throw CLI::ValidationError(name, "'" + word + "' is not " + std::string(words));
+    if (!value) throw invalid_value(name, word, words);
     target = *value;
   });
 }
@@ -50,8 +57,7 @@ std::uint32_t number_or_throw(const std::string& option, const std::string& text
                               std::uint32_t max) {
   const auto value = parse_number(text, max);
   if (!value) {
-    throw CLI::ValidationError(
-        option, "'" + text + "' is not a whole number from 0 to " + std::to_string(max));
+    throw invalid_value(option, text, "an integer from 0 to " + std::to_string(max));
   }
   return *value;
 }
@@ -62,7 +68,7 @@ std::pair<std::string, std::uint32_t> assignment_or_throw(const std::string& opt
                                                           std::uint32_t max) {
   const std::size_t equals = text.find('=');
   if (equals == std::string::npos) {
-    throw CLI::ValidationError(option, "'" + text + "' is not of the form name=number");
+    throw invalid_value(option, text, "NAME=NUMBER");
   }
   return {text.substr(0, equals), number_or_throw(option, text.substr(equals + 1), max)};
 }
@@ -92,8 +98,8 @@ void add_named_quota(CLI::App& app, const char* names, const std::string& help, 
     const auto [name, value] = assignment_or_throw(names, text, kQuotaValueMax);
     const auto quota = soft ? soft_quota_from_name(name) : quota_from_name(name);
     if (!quota || quota_info(*quota).soft != soft) {
-      throw CLI::ValidationError(names, "there is no " + std::string(soft ? "soft " : "") +
-                                            "quota '" + name + "'; there are " + quota_names(soft));
+      throw CLI::ValidationError("unknown " + std::string(soft ? "soft " : "") + "quota '" + name +
+                                 "' for " + names + ": expected one of " + quota_names(soft));
     }
     config.quotas[*quota] = value;
   });
@@ -101,131 +107,139 @@ void add_named_quota(CLI::App& app, const char* names, const std::string& help, 
 
 void add_files_and_form(CLI::App& app, std::optional<std::string>& config_file, Config& config) {
   add_value(app, "-F,--pid-file", "FILE",
-            "Write the pid to FILE: the supervisor's, where connections are kept",
+            "Write the pid to FILE (the supervisor's pid if connections are preserved)",
             [&](const std::string& file) { config.pid_file = file; });
   app.add_flag_callback(
       "-N,--no-fork", [&] { config.daemonize = false; },
-      "Stay in the foreground, log to standard error");
+      "Run in the foreground and log to standard error");
   app.add_flag_callback(
       "-U,--live-update", [&] { config.live_update = true; },
-      "Go on for the daemon this process was: `xenstore-control live-update` adds it");
+      "Resume the state of the previous daemon (added by `xenstore-control live-update`)");
   add_value(app, "--config", "FILE",
-            "Read the TOML file FILE instead of /etc/vxenstored/vxenstored.toml",
+            "Read the configuration from FILE (default /etc/vxenstored/vxenstored.toml)",
             [&](const std::string& file) { config_file = file; });
+  // check_config() acts on this flag.
+  app.add_flag(kCheckOption, "Validate the command line and the configuration file, then exit");
+  add_word(app, "--log-level", "LEVEL",
+           "Set the log level: error, warning, info (default) or debug", &parse_log_level,
+           kLogLevelNames, config.log_level);
   add_value(app, "--state-dir", "DIR",
-            "State that survives (default $XENSTORED_RUNDIR/state if that variable is set, else "
-            "/var/lib/vxenstored)",
+            "Store persistent state in DIR (default $XENSTORED_RUNDIR/state if that variable is "
+            "set, otherwise /var/lib/vxenstored)",
             [&](const std::string& dir) { config.state_dir = dir; });
   add_value(app, "--journal-dir", "DIR",
-            "Journal and checkpoints (default RUNDIR/journal; STATE/journal for durability disk)",
+            "Store the journal and checkpoints in DIR (default RUN-DIR/journal, or "
+            "STATE-DIR/journal with --durability disk)",
             [&](const std::string& dir) { config.journal_dir = dir; });
   add_word(app, "--durability", "POLICY",
-           "What an acknowledged change survives: memory (nothing), process (death of the "
-           "daemon, the default), disk (a power cut; every answer to a write waits for the disk) "
-           "or quorum (loss of the host; vxenstored-replicate starts such a daemon)",
+           "Choose which failures an acknowledged write survives: memory (none), process (daemon "
+           "crash; default), disk (power loss; each write waits for a sync) or quorum (host loss; "
+           "set by vxenstored-replicate)",
            &durability_from_word, kDurabilityWords, config.durability);
-  add_word(app, "--after-reboot", "WHAT",
-           "State of another boot: empty (default with Xen) or keep (default without)",
-           &after_reboot_from_word, kAfterRebootWords, config.after_reboot);
-  add_word(app, "--connections", "kept|volatile",
-           "Whether clients stay connected when the daemon dies (default kept; never with "
-           "--durability memory)",
-           &connections_from_word, kConnectionsWords, config.keep_connections);
-  add_word(app, "--history", "on|off",
-           "Write the Git history (default on); without it there is nothing to take the state from "
-           "when the journal is lost, as it is by a reboot",
-           &on_off_from_word, kOnOffWords, config.history);
   add_word(
-      app, "--long-directories", "on|off",
-      "Answer DIRECTORY on the socket with more than 4,096 bytes (default off), as xapi's clients "
-      "expect",
-      &on_off_from_word, kOnOffWords, config.long_directories);
-  add_word(app, "--xen", "auto|on|off", "Serve guests of this host (default auto)",
+      app, "--on-reboot", "reset|restore",
+      "Reset or restore the state of the previous boot (default reset with Xen, restore without)",
+      &after_reboot_from_word, kAfterRebootWords, config.after_reboot);
+  add_word(app, "--preserve-connections", "on|off",
+           "Keep clients connected across a daemon crash (default on; always off with --durability "
+           "memory)",
+           &on_off_from_word, kOnOffWords, config.keep_connections);
+  add_word(app, "--history", "on|off",
+           "Record changes in the Git history (default on); without it, the state cannot be "
+           "restored if the journal is lost, for example on reboot",
+           &on_off_from_word, kOnOffWords, config.history);
+  add_word(app, "--large-directory-replies", "on|off",
+           "Allow DIRECTORY replies larger than 4,096 bytes on the socket, as xapi clients require "
+           "(default off)",
+           &on_off_from_word, kOnOffWords, config.long_directories);
+  add_word(app, "--xen", "auto|on|off",
+           "Serve the Xen guests on this host (default auto: if Xen is detected)",
            &xen_mode_from_word, kXenWords, config.xen);
   const auto domid = [&app](const char* names, const char* help, DomId& setting) {
     add_value(app, names, "DOMID", help, [=, &setting](const std::string& text) {
       setting = static_cast<DomId>(number_or_throw(names, text, kDomIdFirstReserved - 1));
     });
   };
-  domid("-m,--master-domid", "The domain this daemon runs in (default 0)", config.store_domid);
-  domid("-p,--priv-domid", "The domain that may do everything (default 0)", config.control_domid);
-  add_value(app, "-e,--event", "PORT",
-            "Event channel of the ring of this daemon's domain (default: what the kernel says)",
-            [&](const std::string& text) {
-              config.own_event = number_or_throw("-e,--event", text, ~std::uint32_t{0});
-            });
+  domid("-m,--master-domid", "Set the domain that the daemon runs in (default 0)",
+        config.store_domid);
+  domid("-p,--priv-domid", "Set the privileged control domain (default 0)", config.control_domid);
+  add_value(
+      app, "-e,--event", "PORT",
+      "Set the event channel for the ring of the daemon's own domain (default: query the kernel)",
+      [&](const std::string& text) {
+        config.own_event = number_or_throw("-e,--event", text, ~std::uint32_t{0});
+      });
   app.add_flag_callback(
       "-K,--keep-orphans", [&] { config.keep_orphans = true; },
-      "Keep nodes of a domain that is gone: they become dom0's, and guests that come and go can "
-      "fill the store");
+      "Keep the nodes of destroyed domains; dom0 becomes their owner, and they can accumulate "
+      "without limit");
 }
 
 void add_tracing(CLI::App& app, Config& config) {
-  add_value(
-      app, "-T,--trace-file", "FILE",
-      "Append a trace of all requests and answers to FILE; for Wireshark if it ends in .pcapng",
-      [&](const std::string& file) { config.trace_file = file; });
+  add_value(app, "-T,--trace-file", "FILE",
+            "Append a trace of all requests and replies to FILE (in Wireshark format if FILE ends "
+            "in .pcapng)",
+            [&](const std::string& file) { config.trace_file = file; });
   add_value(app, "--trace-control", "+SWITCH|-SWITCH",
-            "Turn a kind of trace lines on or off: io and obj, on from the start, wrl, acc, tdb; "
-            "may be repeated",
+            "Enable or disable a trace category: io, obj (both on by default), wrl, acc or tdb "
+            "(repeatable)",
             [&](const std::string& text) {
               if (!is_trace_switch(text)) {
-                throw CLI::ValidationError("--trace-control",
-                                           "'" + text +
-                                               "' is not + or - and one of obj, io, wrl, "
-                                               "acc, tdb");
+                throw invalid_value("--trace-control", text, kTraceSwitchSyntax);
               }
               config.trace_control.push_back(text);
             });
 }
 
 void add_quotas(CLI::App& app, Config& config) {
-  add_quota(app, "-E,--entry-nb", "Nodes a domain may own", Quota::kNodes, config);
-  add_quota(app, "-S,--entry-size", "Bytes of a node", Quota::kNodeSize, config);
-  add_quota(app, "-W,--watch-nb", "Watches of a domain", Quota::kWatches, config);
-  add_quota(app, "-t,--transaction", "Open transactions of a domain", Quota::kTransactions, config);
-  add_quota(app, "-A,--perm-nb", "Permissions of a node", Quota::kNodePermissions, config);
-  add_quota(app, "-M,--path-max", "Bytes of a relative path, at most 2048", Quota::kPathMax,
+  add_quota(app, "-E,--entry-nb", "Limit the nodes per domain", Quota::kNodes, config);
+  add_quota(app, "-S,--entry-size", "Limit the node size in bytes", Quota::kNodeSize, config);
+  add_quota(app, "-W,--watch-nb", "Limit the watches per domain", Quota::kWatches, config);
+  add_quota(app, "-t,--transaction", "Limit the open transactions per domain", Quota::kTransactions,
             config);
+  add_quota(app, "-A,--perm-nb", "Limit the permission entries per node", Quota::kNodePermissions,
+            config);
+  add_quota(app, "-M,--path-max", "Limit the length of a relative path, up to 2048 bytes",
+            Quota::kPathMax, config);
   add_named_quota(app, "-Q,--quota",
-                  "Set a quota: " + quota_names(false) + "; 0 is unlimited; may be repeated", false,
+                  "Set a quota (0: unlimited; repeatable): " + quota_names(false), false, config);
+  add_named_quota(app, "-q,--quota-soft",
+                  "Set a soft quota, which only logs a warning: " + quota_names(true), true,
                   config);
-  add_named_quota(app, "-q,--quota-soft", "Warn in the log above this value: " + quota_names(true),
-                  true, config);
-  add_value(app, "-w,--timeout", "NAME=SECONDS",
-            "watch-event: how long a guest may read nothing before its watch events expire "
-            "(default 20, 0: never); update: how long the new program of a live update may take "
-            "(default 10)",
-            [&](const std::string& text) {
-              const auto [name, value] = assignment_or_throw("-w,--timeout", text, kSecondsMax);
-              if (name == "watch-event") {
-                config.watch_event_timeout = std::chrono::seconds(value);
-              } else if (name == "update") {
-                config.update_timeout = std::chrono::seconds(value);
-              } else {
-                throw CLI::ValidationError("-w,--timeout", "there is no timeout '" + name +
-                                                               "', only watch-event and update");
-              }
-            });
+  add_value(
+      app, "-w,--timeout", "NAME=SECONDS",
+      "Set a timeout: watch-event (drop unread watch events of a guest that has stopped reading; "
+      "default 20, 0: never) or update (start-up of the new binary in a live update; default 10)",
+      [&](const std::string& text) {
+        const auto [name, value] = assignment_or_throw("-w,--timeout", text, kSecondsMax);
+        if (name == "watch-event") {
+          config.watch_event_timeout = std::chrono::seconds(value);
+        } else if (name == "update") {
+          config.update_timeout = std::chrono::seconds(value);
+        } else {
+          throw CLI::ValidationError("unknown timeout '" + name +
+                                     "' for -w,--timeout: expected watch-event or update");
+        }
+      });
 }
 
 /// Options the C daemon had once and site configurations still have (I2).
 void add_removed(CLI::App& app, std::vector<std::string>& warnings) {
   const auto warn = [&warnings](const std::string& names) {
-    warnings.push_back("option " + names + " no longer does anything and is ignored");
+    warnings.push_back("option " + names + " is obsolete and ignored");
   };
   static constexpr std::array<const char*, 4> kFlags{"-D,--no-domain-init", "-P,--output-pid",
                                                      "-R,--no-recovery", "-V,--verbose"};
   for (const char* const names : kFlags) {
     app.add_flag_callback(
            names, [warn, names] { warn(names); }, "Ignored")
-        ->group("Accepted and ignored");
+        ->group("Obsolete options (accepted for compatibility)");
   }
   app.add_option_function<std::vector<std::string>>(
          "-I,--internal-db", [warn](const auto&) { warn("-I,--internal-db"); }, "Ignored")
       ->expected(0, 1)
       ->type_name("[on|off]")
-      ->group("Accepted and ignored");
+      ->group("Obsolete options (accepted for compatibility)");
 }
 
 std::string working_directory() {
@@ -258,9 +272,10 @@ EarlyExit usage_error(const std::string& text) {
 class CommandLine {
  public:
   CommandLine(int argc, const char* const* argv) : argc_(argc), argv_(argv) {
-    app_.set_help_flag("-H,--help", "Print this text and exit");
-    app_.footer("The manual says more: vxenstored(8), vxenstored.toml(5).");
-    app_.set_version_flag("--version", std::string(kProgram) + " " + std::string(daemon::kVersion));
+    app_.set_help_flag("-H,--help", "Print this help and exit");
+    app_.footer("See vxenstored(8) and vxenstored.toml(5) for details.");
+    app_.set_version_flag("--version", std::string(kProgram) + " " + std::string(daemon::kVersion),
+                          "Print the version and exit");
     add_files_and_form(app_, config_file_, config_);
     add_tracing(app_, config_);
     add_quotas(app_, config_);
@@ -308,8 +323,10 @@ class CommandLine {
   const char* const* argv_;
   std::optional<std::string> config_file_;
   Config config_;
-  CLI::App app_{"Xenstore daemon with transactions as branches and a history in Git",
-                std::string(kProgram)};
+  CLI::App app_{
+      "A drop-in replacement for Xen's xenstored that survives crashes and records every change in "
+      "Git",
+      std::string(kProgram)};
 };
 
 }  // namespace
@@ -338,6 +355,21 @@ tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
   return *std::move(config);
 }
 
+std::optional<EarlyExit> check_config(int argc, const char* const* argv,
+                                      const Environment& environment) {
+  // Search for the flag directly, because the command line may be too invalid to parse.
+  const auto is_check = [](std::string_view word) { return word.starts_with(kCheckOption); };
+  if (std::none_of(argv, argv + argc, is_check)) return std::nullopt;
+  const auto config = parse_config(argc, argv, environment);
+  if (!config) return config.error();
+  const std::string prefix = std::string(kProgram) + ": ";
+  std::string text;
+  for (const std::string& warning : config->warnings) text += prefix + "warning: " + warning + "\n";
+  text += prefix + "configuration is valid (" +
+          (config->config_file.empty() ? "no configuration file" : config->config_file) + ")\n";
+  return EarlyExit{text, 0};
+}
+
 tl::expected<Config, ConfigError> parse_config_again(int argc, const char* const* argv,
                                                      const Environment& environment,
                                                      const std::string& config_file) {
@@ -347,7 +379,7 @@ tl::expected<Config, ConfigError> parse_config_again(int argc, const char* const
   }
   std::error_code ignored;
   if (!environment.config_text && std::filesystem::is_fifo(config_file, ignored)) {
-    return tl::make_unexpected(ConfigError{config_file + ": is a pipe, which is read only once"});
+    return tl::make_unexpected(ConfigError{"cannot reload " + config_file + ": it is a pipe"});
   }
   return line.configure(environment, config_file);
 }

@@ -1,6 +1,7 @@
 // The command line (conformance I1, I2).
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include <tl/expected.hpp>
@@ -29,7 +30,12 @@ inline constexpr const char* kDirectoryVariable = "VXENSTORED_WORKING_DIRECTORY"
 [[nodiscard]] tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
                                                            const Environment& environment);
 
-/// The same once more, for a file that may have changed. `config_file`: the one that was read
+/// Implements --check-config. Returns the result to print, or nullopt if the option is absent. Only
+/// reads the configuration file; does not contact a running daemon.
+[[nodiscard]] std::optional<EarlyExit> check_config(int argc, const char* const* argv,
+                                                    const Environment& environment);
+
+/// parse_config() once more, for a file that may have changed. `config_file`: the one that was read
 /// before (Config::config_file), which has to be there still; empty: there was none, and the
 /// default one is read if it exists by now. Errors: those of resolve(), as the command line was
 /// good before.

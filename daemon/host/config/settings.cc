@@ -62,19 +62,19 @@ std::uint64_t default_journal_budget(const Environment& environment, const std::
 /// it changes nothing.
 tl::expected<void, ConfigError> fit_to_quorum(Config& config) {
   if (config.xen == XenMode::kOn) {
-    return tl::make_unexpected(ConfigError{
-        "durability quorum is for a store without guests, whose rings cannot wait for other "
-        "machines: it does not go with xen on"});
+    return tl::make_unexpected(
+        ConfigError{"cannot combine durability 'quorum' with xen 'on': an HA store cannot serve "
+                    "guests, because their rings cannot wait for other hosts"});
   }
   if (config.after_reboot == AfterReboot::kEmpty) {
-    return tl::make_unexpected(ConfigError{
-        "durability quorum keeps the state whatever becomes of this host: it does not go with "
-        "after-reboot empty"});
+    return tl::make_unexpected(
+        ConfigError{"cannot combine durability 'quorum' with on-reboot 'reset': the state of an HA "
+                    "store outlives any single host"});
   }
   if (config.live_update) {
     return tl::make_unexpected(
-        ConfigError{"a C daemon's state cannot be taken over with --durability quorum: nobody but "
-                    "this host has it"});
+        ConfigError{"cannot combine durability 'quorum' with --live-update: the state of the "
+                    "previous daemon is not replicated"});
   }
   config.xen = XenMode::kOff;
   config.after_reboot = AfterReboot::kKeep;
@@ -97,8 +97,8 @@ Config after_crash(Config now, const Config& started) {
   now.journal_is_copied = started.journal_is_copied;
   now.history = started.history;
   now.history_size = started.history_size;
-  now.guest_mib = started.guest_mib;
-  now.guest_daily_mib = started.guest_daily_mib;
+  now.guest_burst_bytes = started.guest_burst_bytes;
+  now.guest_bytes_per_day = started.guest_bytes_per_day;
   now.start_file = started.start_file;
   now.start_text = started.start_text;
   return now;
@@ -120,7 +120,7 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
                                         : store::read_text(config.config_file);
     if (!text) {
       return tl::make_unexpected(
-          ConfigError{config.config_file + ": cannot be read: " + std::strerror(text.error())});
+          ConfigError{"cannot read " + config.config_file + ": " + std::strerror(text.error())});
     }
     const auto read = parse_text(config.config_file, *text, config);
     if (!read) return tl::make_unexpected(read.error());
@@ -145,9 +145,8 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
   std::uint32_t& path = config.quotas[Quota::kPathMax];
   path = path == 0 ? kPathLimit : std::min(path, kPathLimit);
   if (config.journal_dir == config.state_dir) {
-    return tl::make_unexpected(
-        ConfigError{"the journal directory and the state directory are both " + config.state_dir +
-                    "; they must differ"});
+    return tl::make_unexpected(ConfigError{"journal-dir and state-dir are both " +
+                                           config.state_dir + "; they must differ"});
   }
   if (config.durability == store::Durability::kQuorum) {
     if (auto fits = fit_to_quorum(config); !fits) return tl::make_unexpected(fits.error());

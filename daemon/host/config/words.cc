@@ -3,6 +3,8 @@
 #include <array>
 #include <charconv>
 
+#include "store/byte_size.hh"
+
 namespace vxs::config {
 namespace {
 
@@ -20,10 +22,13 @@ constexpr Words<Durability, 4> kDurabilities{{{"memory", Durability::kMemory},
                                               {"disk", Durability::kDisk},
                                               {"quorum", Durability::kQuorum}}};
 constexpr Words<AfterReboot, 2> kAfterReboots{
-    {{"empty", AfterReboot::kEmpty}, {"keep", AfterReboot::kKeep}}};
+    {{"reset", AfterReboot::kEmpty}, {"restore", AfterReboot::kKeep}}};
 constexpr Words<XenMode, 3> kXenModes{
     {{"auto", XenMode::kAuto}, {"on", XenMode::kOn}, {"off", XenMode::kOff}}};
-constexpr Words<bool, 2> kConnections{{{"kept", true}, {"volatile", false}}};
+constexpr Words<LogLevel, 4> kLogLevels{{{"error", LogLevel::kError},
+                                         {"warning", LogLevel::kWarning},
+                                         {"info", LogLevel::kInfo},
+                                         {"debug", LogLevel::kDebug}}};
 constexpr Words<bool, 2> kOnOff{{{"on", true}, {"off", false}}};
 
 template <typename T, std::size_t kCount>
@@ -53,33 +58,43 @@ std::optional<AfterReboot> after_reboot_from_word(std::string_view word) noexcep
 std::optional<XenMode> xen_mode_from_word(std::string_view word) noexcept {
   return value_of(kXenModes, word);
 }
-std::optional<bool> connections_from_word(std::string_view word) noexcept {
-  return value_of(kConnections, word);
+std::optional<LogLevel> parse_log_level(std::string_view text) noexcept {
+  return value_of(kLogLevels, text);
 }
 std::optional<bool> on_off_from_word(std::string_view word) noexcept {
   return value_of(kOnOff, word);
 }
 
-std::optional<store::KeepFree> keep_free_from_word(std::string_view words) noexcept {
-  constexpr std::uint32_t kMostPercent = 50;  // history goes on with twice as much
-  constexpr std::uint32_t kMibOfGib = 1024;
-  std::optional<std::uint32_t> percent;
-  std::optional<std::uint32_t> mib;
-  for (bool more = true; more;) {
-    const std::size_t end = words.find(' ');
-    const std::string_view word = words.substr(0, end);
-    more = end != std::string_view::npos;
-    words.remove_prefix(more ? end + 1 : words.size());
-    if (word.empty()) return std::nullopt;
-    const char unit = word.back();
-    auto& value = unit == '%' ? percent : mib;
-    if (value || (unit != '%' && unit != 'M' && unit != 'G')) return std::nullopt;
-    const std::uint32_t most = unit == '%' ? kMostPercent : kAnySize / kMibOfGib;
-    value = parse_number(word.substr(0, word.size() - 1), most);
-    if (!value) return std::nullopt;
-    if (unit == 'G') *value *= kMibOfGib;
+std::optional<store::KeepFree> keep_free_from_word(std::string_view words) {
+  constexpr std::uint32_t kMaxPercent = 50;  // history resumes when twice keep-free is available
+  store::KeepFree limit{.percent = kAnyShare, .mib = kAnySize};
+  // The size may contain a space, so split off the percentage, which is first or last.
+  std::string_view size = words;
+  if (words.find('%') != std::string_view::npos) {
+    const bool last = words.ends_with('%');
+    const std::size_t space = last ? words.rfind(' ') : words.find(' ');
+    std::string_view percentage = words;
+    if (space != std::string_view::npos) {
+      percentage = last ? words.substr(space + 1) : words.substr(0, space);
+      size = last ? words.substr(0, space) : words.substr(space + 1);
+    }
+    if (!percentage.ends_with('%')) return std::nullopt;
+    const auto percent = parse_number(percentage.substr(0, percentage.size() - 1), kMaxPercent);
+    if (!percent) return std::nullopt;
+    limit.percent = *percent;
+    if (space == std::string_view::npos) return limit;
   }
-  return store::KeepFree{.percent = percent.value_or(kAnyShare), .mib = mib.value_or(kAnySize)};
+  const auto bytes = store::parse_size(size);
+  const auto mib = bytes ? round_up_to_mib(*bytes) : std::nullopt;
+  if (!mib) return std::nullopt;
+  limit.mib = *mib;
+  return limit;
+}
+
+std::optional<std::uint32_t> round_up_to_mib(std::uint64_t bytes) noexcept {
+  const std::uint64_t mib = bytes == 0 ? 0 : ((bytes - 1) >> 20U) + 1;
+  if (mib >= kAnySize) return std::nullopt;
+  return static_cast<std::uint32_t>(mib);
 }
 
 std::string keep_free_word(store::KeepFree keep) {
@@ -87,8 +102,27 @@ std::string keep_free_word(store::KeepFree keep) {
   if (keep.percent != kAnyShare) text = std::to_string(keep.percent) + "%";
   if (keep.mib == kAnySize) return text;
   if (!text.empty()) text += ' ';
-  return text + std::to_string(keep.mib) + "M";
+  return text + format_exact_size(std::uint64_t{keep.mib} << 20U);
 }
+
+std::optional<std::uint64_t> parse_daily_rate(std::string_view text) {
+  if (text == "0") return 0;
+  const std::size_t slash = text.find('/');
+  if (slash == std::string_view::npos) return std::nullopt;
+  constexpr Words<std::uint64_t, 2> kPeriodsPerDay{{{"day", 1}, {"hour", 24}}};
+  const auto periods = value_of(kPeriodsPerDay, text.substr(slash + 1));
+  const auto bytes = store::parse_size(text.substr(0, slash));
+  if (!periods || !bytes || *bytes > kMaxConfiguredSize / *periods) return std::nullopt;
+  return *bytes * *periods;
+}
+
+std::string format_exact_size(std::uint64_t bytes) {
+  std::string text = store::format_size(bytes);
+  if (store::parse_size(text) != bytes) text += " (" + std::to_string(bytes) + " bytes)";
+  return text;
+}
+
+std::string_view to_string(LogLevel level) noexcept { return word_for(kLogLevels, level); }
 
 std::string_view durability_word(store::Durability durability) noexcept {
   return word_for(kDurabilities, durability);

@@ -30,7 +30,7 @@ vxs_kept_soak(kept_soak_guests_disk --kills 15 --clients 8 --guests 8 --durabili
 vxs_kept_soak(kept_soak_process --kills 100 --guests 32)
 # The disk holds back replies, and what stands behind them: with it, a kill lost some.
 vxs_kept_soak(kept_soak_disk --kills 30 --durability disk --journal /tmp)
-vxs_kept_soak(kept_soak_volatile --kills 20 --connections volatile --supervisor off)
+vxs_kept_soak(kept_soak_volatile --kills 20 --preserve-connections off --supervisor off)
 
 # Every point of docs/crash-points.md once, with either kind of journal. The slow disk also has the
 # daemon refuse live updates. `tests/long points` has them without guests and with a disk that is

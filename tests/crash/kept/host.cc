@@ -41,7 +41,8 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
                                 "/tests/crash/crash_runner");
       process.wrapper.push_back(options.control);
     }
-    process.args.insert(process.args.end(), {"--connections", options.kept ? "kept" : "volatile"});
+    process.args.insert(process.args.end(),
+                        {"--preserve-connections", options.kept ? "on" : "off"});
   }
   return process;
 }

@@ -10,7 +10,7 @@ namespace vxs::test::kept {
 int parse_options(int argc, char** argv, Options& options) {
   CLI::App app(
       "Kills vxenstored with -9 under clients that check that nothing is lost and nobody notices");
-  std::string connections = "kept", supervisor = "on";
+  std::string connections = "on", supervisor = "on";
   app.add_option("--kills", options.kills, "how often; 0: not at all")
       ->check(CLI::Range(0, 10'000'000));
   app.add_option("--seconds", options.seconds, "end after so long; 0: after the last kill");
@@ -22,9 +22,9 @@ int parse_options(int argc, char** argv, Options& options) {
   app.add_option("--journal", options.journal,
                  "the directory in which state and journal lie: on a tmpfs segments are mapped")
       ->check(CLI::ExistingDirectory);
-  app.add_option("--connections", connections,
+  app.add_option("--preserve-connections", connections,
                  "volatile: clients are closed at a kill, come again and check what still holds")
-      ->check(CLI::IsMember({"kept", "volatile"}));
+      ->check(CLI::IsMember({"on", "off"}));
   app.add_option("--supervisor", supervisor,
                  "off: the daemon is started directly, and again by the soak")
       ->check(CLI::IsMember({"on", "off"}));
@@ -44,7 +44,7 @@ int parse_options(int argc, char** argv, Options& options) {
   } catch (const CLI::ParseError& error) {
     return app.exit(error);
   }
-  options.kept = connections == "kept";
+  options.kept = connections == "on";
   options.supervised = supervisor == "on";
   if (options.crash_points != 0 && !(options.kept && options.supervised)) {
     (void)std::fprintf(stderr, "--crash-points needs a supervisor and kept connections\n");

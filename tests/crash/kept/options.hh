@@ -15,7 +15,7 @@ struct Options {
   std::uint64_t seed = 0;  // 0: another one each time
   std::string durability = "process";
   std::string journal = "/dev/shm";  // state and journal lie below it: mapped there, else pwrite
-  bool kept = true;                  // --connections
+  bool kept = true;                  // --preserve-connections
   bool supervised = true;            // else the soak starts the daemon again itself
   std::uint64_t longest_ms = 30;     // between "it serves" and its kill
   std::uint64_t census = 50;         // kills from one full comparison to the next

@@ -16,7 +16,8 @@ namespace {
 
 using When = ListedPoint::When;
 
-constexpr const char* kSlowDisk = "The journal's last records did not become safe in time.";
+constexpr const char* kSlowDisk =
+    "Timed out waiting for the latest journal records to become durable.";
 
 bool supervisor_comes_by(When when) {
   return when == When::kSupervisorServing || when == When::kSupervisorStart ||

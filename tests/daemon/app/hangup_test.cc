@@ -129,7 +129,7 @@ TEST_F(Hangup, I9_QuotasOfTheFileBindGuestsAtOnceAndStay) {
 TEST_F(Hangup, I9_WhatWasSetAtRunTimeStaysUntilTheFileHasAnotherValue) {
   start("[quota]\nnodes = 100\n");
   EXPECT_EQ(set_quota({"nodes", "150"}), "");
-  EXPECT_THAT(hang_up("nothing is new"), HasSubstr(file_));
+  EXPECT_THAT(hang_up("no changes in"), HasSubstr(file_));
   EXPECT_EQ(global("nodes"), "150");
   (void)hang_up("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
   EXPECT_EQ(global("nodes"), "200");
@@ -162,6 +162,23 @@ TEST_F(Hangup, I9_AFileWithAnErrorChangesNothingAndIsNamedWithItsLine) {
   EXPECT_EQ(global("nodes"), "200");
 }
 
+TEST_F(Hangup, ReloadChangesLogLevel) {
+  start("");
+  ASSERT_TRUE(says(" ready: ")) << daemon_->output();
+  EXPECT_THAT(
+      daemon_->output(),
+      testing::ContainsRegex("info: vxenstored [0-9.]+ ready: [0-9]+ nodes, 1 domain, socket " +
+                             daemon_->socket_path() + "\n"));
+  // The quota change would be logged at info level.
+  (void)hang_up("log-level = 'warning'\n[quota]\nnodes = 7\n", "");
+  ASSERT_TRUE(eventually([&] { return global("nodes") == "7"; }));
+  (void)hang_up("log-level = 'debug'\n[quota]\nnodes = 7\n", "log-level: warning -> debug");
+  EXPECT_THAT(daemon_->output(), Not(HasSubstr("quota.nodes")));
+  EXPECT_THAT(daemon_->output(), Not(HasSubstr("start-up took")));
+  daemon_->kill_daemon();
+  EXPECT_TRUE(says("debug: start-up took")) << daemon_->output();
+}
+
 TEST_F(Hangup, I9_WhatNeedsARestartIsNamed) {
   start("");
   const std::string elsewhere = dir_.path() + "/socket";
@@ -169,8 +186,8 @@ TEST_F(Hangup, I9_WhatNeedsARestartIsNamed) {
       hang_up("socket = '" + elsewhere + "'\ndurability = 'disk'\n[quota]\nnodes = 7\n",
               "quota.nodes: 1000 -> 7");
   EXPECT_THAT(said, HasSubstr("socket: \"" + daemon_->socket_path() + "\" -> \"" + elsewhere +
-                              "\" needs a restart\n"));
-  EXPECT_THAT(said, HasSubstr("durability: process -> disk needs a restart\n"));
+                              "\" requires a restart\n"));
+  EXPECT_THAT(said, HasSubstr("durability: process -> disk requires a restart\n"));
   EXPECT_NE(::access(elsewhere.c_str(), F_OK), 0);
   EXPECT_EQ(global("nodes"), "7");
 }
@@ -206,13 +223,13 @@ TEST_F(Hangup, Bug_WhatNeedsARestartDoesNotComeWithACrash) {
     EXPECT_EQ(read(client, "/a"), "v");
     EXPECT_EQ(global("nodes"), "7");
     EXPECT_NE(::access(elsewhere.c_str(), F_OK), 0);
-    EXPECT_TRUE(says("socket: ") && says("needs a restart")) << daemon_->output();
+    EXPECT_TRUE(says("socket: ") && says("requires a restart")) << daemon_->output();
   }
 }
 
 TEST_F(Hangup, Bug_WhatCanChangeIsKeptAlsoBesideWhatNeedsARestart) {
   start("");
-  (void)hang_up("after-reboot = 'empty'\n[quota]\nnodes = 5000\n", "quota.nodes: 1000 -> 5000");
+  (void)hang_up("on-reboot = 'reset'\n[quota]\nnodes = 5000\n", "quota.nodes: 1000 -> 5000");
   write_file("sheep = 3\n");
   for (int i = 0; i < 2; ++i) {
     daemon_->kill_daemon();
@@ -229,7 +246,8 @@ TEST_F(Hangup, Bug_ATraceThatCannotBeOpenedKeepsNobodyDownAfterACrash) {
   daemon_->kill_daemon();
   EXPECT_EQ(global("nodes"), "1000") << daemon_->output();
   EXPECT_TRUE(eventually([&] {
-    return daemon_->output().find("trace cannot be opened: nothing") != std::string::npos;
+    return daemon_->output().find("cannot open trace file " + logs +
+                                  "/trace; tracing is disabled") != std::string::npos;
   })) << daemon_->output();
   write_file("");
   daemon_->kill_daemon();

@@ -93,8 +93,8 @@ class Socket : public testing::Test {
 };
 
 const Form kKept{"Kept", true, {}};
-constexpr const char* kBoundAgain = "this daemon listens there again";
-constexpr const char* kNotReached = "new clients do not reach this daemon";
+constexpr const char* kBoundAgain = "listening on it again";
+constexpr const char* kNotReached = "new clients cannot connect";
 
 class EachSocket : public Socket, public testing::WithParamInterface<Form> {
  protected:
@@ -165,7 +165,7 @@ TEST_P(EachSocket, A1_ThatAStockDaemonReplacedIsNotStolenAndComesBackWhenItEnds)
 
 INSTANTIATE_TEST_SUITE_P(A1, EachSocket,
                          testing::Values(kKept,
-                                         Form{"Volatile", true, {"--connections", "volatile"}},
+                                         Form{"Volatile", true, {"--preserve-connections", "off"}},
                                          Form{"Alone", false, {}}),
                          [](const auto& info) { return info.param.name; });
 

@@ -41,7 +41,7 @@ class LostDirectory : public testing::TestWithParam<Place> {
   }
   void start(const std::string& history) {
     daemon_ = std::make_unique<SupervisedDaemon>(
-        VxenstoredOptions{.args = {"--after-reboot", "empty", "--history", history, "--durability",
+        VxenstoredOptions{.args = {"--on-reboot", "reset", "--history", history, "--durability",
                                    GetParam().durability},
                           .parent_dir = GetParam().parent});
     client_.emplace(daemon_->socket_path());
@@ -70,7 +70,7 @@ class LostDirectory : public testing::TestWithParam<Place> {
   std::optional<WireClient> client_;
 };
 
-constexpr const char* kAgain = "with the state at Seq";
+constexpr const char* kAgain = "with the state at #";
 
 TEST_P(LostDirectory, OfTheJournalIsMadeAgainWithTheState) {
   start("off");
@@ -135,7 +135,7 @@ TEST_P(LostDirectory, OfTheJournalAllowsNoLiveUpdate) {
                   .payload,
               std::string("OK\0", 3));
     EXPECT_THAT(client_->call(kControl, zstrings({"live-update", "-s"})).payload,
-                HasSubstr("Somebody removed the journal"));
+                HasSubstr("The journal was removed"));
     EXPECT_EQ(write(*client_, "/after", "1"), "");
   }
   ASSERT_TRUE(says(kAgain));

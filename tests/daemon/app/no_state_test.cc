@@ -37,7 +37,7 @@ class NoStateDirectory : public testing::Test {
     EXPECT_EQ(again.call(support::kRead, zstrings({"/a"})).payload, "1");
     EXPECT_EQ(daemon.terminate(), 0);  // and with it the thread that writes the log
     if (more.empty()) {
-      EXPECT_THAT(daemon.output(), AllOf(HasSubstr(state), HasSubstr("no history is written")));
+      EXPECT_THAT(daemon.output(), AllOf(HasSubstr(state), HasSubstr("history is disabled")));
     }
   }
 

@@ -25,7 +25,7 @@ PoisonedRequest request() {
   request.ordinal = 4;
   request.header = {.type = 11, .req_id = 258, .tx_id = 3, .len = 4};
   request.payload = std::string_view("/a\0\x1b", 4);
-  request.died_of = "a death of signal 6";
+  request.died_of = "a crash (signal 6)";
   request.version = "1.2.3";
   return request;
 }
@@ -44,7 +44,7 @@ TEST_F(Bundles, OneSaysWhoAskedWhatAndHowTheDaemonDied) {
   EXPECT_EQ(*path, where_ + "/20251122T172000Z-17-4");
   const std::string text = support::contents(*path);
   for (const char* part :
-       {"time: 2025-11-22T17:20:00Z\n", "version: 1.2.3\n", "died-of: a death of signal 6\n",
+       {"time: 2025-11-22T17:20:00Z\n", "version: 1.2.3\n", "crash-cause: a crash (signal 6)\n",
         "connection: connection 17 (pid 5)\n", "ordinal: 4\n", "type: 11 WRITE\n", "req-id: 258\n",
         "tx-id: 3\n", "payload-bytes: 4\n"}) {
     EXPECT_THAT(text, HasSubstr(part));

@@ -62,17 +62,20 @@ TEST_F(Reconfigure, EveryKeyOfTheExampleIsOneAndIsFoundWhenItChanges) {
                                                    {"journal-dir", "'/x'"},
                                                    {"log-dir", "'/x'"},
                                                    {"durability", "'disk'"},
-                                                   {"journal-budget-mib", "300"},
-                                                   {"after-reboot", "'keep'"},
-                                                   {"connections", "'volatile'"},
+                                                   {"journal-max-size", "'300M'"},
+                                                   {"on-reboot", "'restore'"},
+                                                   {"preserve-connections", "false"},
+                                                   {"log-level", "'debug'"},
+                                                   {"history.guest-burst", "'65537K'"},
+                                                   {"history.guest-rate", "'7M/day'"},
                                                    {"xen", "'off'"},
                                                    {"replication.journal", "true"},
                                                    {"keep-orphans", "true"},
-                                                   {"long-directories", "true"},
-                                                   {"history.write", "false"},
+                                                   {"large-directory-replies", "true"},
+                                                   {"history.enabled", "false"},
                                                    {"history.redact", "['/a']"},
                                                    {"history.keep-free", "'7%'"},
-                                                   {"history.size", "'7%'"},
+                                                   {"history.max-size", "'7%'"},
                                                    {"history.redact-secrets", "false"},
                                                    {"trace.file", "'/x'"},
                                                    {"trace.control", "['+acc']"}};
@@ -85,7 +88,7 @@ TEST_F(Reconfigure, EveryKeyOfTheExampleIsOneAndIsFoundWhenItChanges) {
     if (!std::regex_search(line, match, std::regex("^#([a-z-]+) = "))) continue;
     const std::string name = table + match[1].str();
     const bool is_replicators =
-        table == "replication." || table == "shared-store." || table == "fleet.";
+        table == "replication." || table == "ha-store." || table == "fleet.";
     if (is_replicators && name != "replication.journal") continue;
     in_example.insert(name);
     const auto value = changed.find(name);
@@ -172,9 +175,9 @@ TEST_F(Reconfigure, D15_EventsExpireAfterTheNewTime) {
 }
 
 TEST_F(Reconfigure, TheJournalsBudgetOnlyGrows) {
-  take("journal-budget-mib = 300\n");
+  take("journal-max-size = '300M'\n");
   EXPECT_EQ(config_.journal_budget_bytes, 300U << 20);
-  take("journal-budget-mib = 200\n");
+  take("journal-max-size = '200M'\n");
   EXPECT_EQ(config_.journal_budget_bytes, 300U << 20);
 }
 

@@ -98,7 +98,7 @@ class SecondStart : public testing::Test {
 
 TEST_F(SecondStart, Bug_I8_OfWhatServesAlreadyIsASuccess) {
   const std::vector<std::vector<std::string>> forms{
-      {}, {"--no-fork"}, {"--connections", "volatile"}};
+      {}, {"--no-fork"}, {"--preserve-connections", "off"}};
   for (const auto& words : forms) {
     const auto second = start_beside(first_, words);
     EXPECT_EQ(second.status, 0) << second.text;
@@ -168,9 +168,9 @@ TEST_F(SecondStart, Bug_I8_IsASuccessAlsoWhereItsFilesWereRemoved) {
 // The socket was bound by the one that died.
 TEST(SecondStartOfAVolatileDaemon, Bug_I8_IsASuccessAlsoAfterADeath) {
   const support::SupervisedDaemon first(
-      {.args = {"--connections", "volatile"}, .parent_dir = "/dev/shm"});
+      {.args = {"--preserve-connections", "off"}, .parent_dir = "/dev/shm"});
   first.kill_daemon();
-  const auto second = start_beside(first, {"--connections", "volatile"});
+  const auto second = start_beside(first, {"--preserve-connections", "off"});
   EXPECT_EQ(second.status, 0) << second.text;
 }
 
@@ -299,6 +299,26 @@ TEST_F(SecondStart, I5_APidFileThatSomebodyLeftKeepsNobodyFromServing) {
   std::ofstream(first_.dir() + "/pid") << ::getpid() << "\n";
   ASSERT_NO_THROW(first_.restart());
   EXPECT_EQ(contents(first_.dir() + "/pid"), std::to_string(first_.pid()) + "\n");
+}
+
+// Unlike a second start, --check-config must fail on an invalid file even if a daemon is running.
+TEST(CheckConfig, IgnoresRunningDaemonAndCreatesNoFiles) {
+  const support::VxenstoredProcess running({.parent_dir = "/dev/shm"});
+  const support::TempDir dir;
+  const std::string file = dir.path() + "/vxenstored.toml";
+  const std::string unused = dir.path() + "/unused";
+  std::ofstream(file) << "\ndurabilty = 'disk'\n";
+  const auto invalid = start_beside(running, {"--check-config", "--config", file});
+  EXPECT_EQ(invalid.status, 1);
+  EXPECT_THAT(invalid.text, HasSubstr(file + ":2: unknown key 'durabilty'"));
+
+  std::ofstream(file) << "durability = 'disk'\n";
+  const auto valid = start_beside(
+      running, {"--check-config", "--config", file, "--state-dir", unused, "--journal-dir",
+                unused + "/journal", "--pid-file", unused, "--trace-file", unused});
+  EXPECT_EQ(valid.status, 0);
+  EXPECT_EQ(valid.text, "vxenstored: configuration is valid (" + file + ")\n");
+  EXPECT_FALSE(std::filesystem::exists(unused));
 }
 
 }  // namespace

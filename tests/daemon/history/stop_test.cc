@@ -101,7 +101,7 @@ TEST(Stop, TakesASecondAtMostBesideAFloodAndTheNextStartGoesOn) {
 TEST(Rotation, NoRequestWaitsForIt) {
   const support::TempDir dir;  // on a disk: the library leaves memory alone
   const std::string configuration = dir.path() + "/vxenstored.toml";
-  std::ofstream(configuration) << "[history]\nsize = \"64M\"\n";
+  std::ofstream(configuration) << "[history]\nmax-size = \"64M\"\n";
   VxenstoredProcess daemon(
       {.args = {"--state-dir", dir.path() + "/state", "--config", configuration},
        .env = {{"SLOW_DISK", "900/1000"},

@@ -165,10 +165,10 @@ TEST_F(LiveUpdateRefused, H5_AnotherJournalIsAnotherState) {
 
 TEST_F(LiveUpdateRefused, H5_OptionsThatWouldEndConnections) {
   expect_fall_back({"-c",
-                    "--connections volatile --xen off --state-dir " + supervisor.state_dir() +
+                    "--preserve-connections off --xen off --state-dir " + supervisor.state_dir() +
                         " --journal-dir " + supervisor.journal_dir(),
                     copy_of_ours("next")},
-                   "connections are volatile");
+                   "these options disable preserve-connections");
 }
 
 TEST_F(LiveUpdateRefused, H5_OptionsThatAreNone) {
@@ -240,11 +240,11 @@ TEST_F(LiveUpdateHangs, Bug_H5_AProgramThatHangsIsEnded) {
 
 class LiveUpdateVolatile : public LiveUpdateRefused {
  protected:
-  LiveUpdateVolatile() : LiveUpdateRefused({"--connections", "volatile"}) {}
+  LiveUpdateVolatile() : LiveUpdateRefused({"--preserve-connections", "off"}) {}
 };
 
 TEST_F(LiveUpdateVolatile, H5_ConnectionsThatWouldEndAreNotGivenUp) {
-  expect_refusal({copy_of_ours("next")}, "Connections are volatile");
+  expect_refusal({copy_of_ours("next")}, "Connections are not preserved");
 }
 
 }  // namespace

@@ -170,7 +170,7 @@ TEST_F(LiveUpdateDisk, H5_WhatTheDiskHoldsBackIsFinishedFirst) {
     Result result{.code = asking.end(), .output = asking.output()};
     // The daemon waits two seconds for a write that the disk holds back, and then refuses.
     if (disk.saw_a_stall() &&
-        result.output.find("did not become safe in time") != std::string::npos) {
+        result.output.find("waiting for the latest journal records") != std::string::npos) {
       result = update({next});
     }
     EXPECT_EQ(result.code, 0) << result.output;

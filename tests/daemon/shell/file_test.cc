@@ -45,8 +45,9 @@ class File : public ConfigTest {
 TEST_F(File, EveryKeyHasItsEffect) {
   const std::string file = write_file(
       "run-dir = '/r'\nsocket = '/so'\npid-file = '/p'\nstate-dir = '/s'\njournal-dir = '/j'\n"
-      "log-dir = '/l'\ndurability = 'disk'\nafter-reboot = 'empty'\nhistory = false\n"
-      "xen = 'off'\nkeep-orphans = true\nlong-directories = true\njournal-budget-mib = 300\n"
+      "log-dir = '/l'\ndurability = 'disk'\non-reboot = 'reset'\nhistory = false\n"
+      "xen = 'off'\nkeep-orphans = true\nlarge-directory-replies = true\njournal-max-size = "
+      "'300M'\n"
       "[trace]\nfile = '/t'\ncontrol = ['+acc', '-obj']\n"
       "[quota]\nnodes = 1\nwatches = 2\noutstanding = 3\nmemory = 4\ntransactions = 5\n"
       "transaction-nodes = 6\nnode-permissions = 7\npath-max = 8\nnode-size = 9\n"
@@ -75,29 +76,34 @@ TEST_F(File, EveryKeyHasItsEffect) {
 
 TEST_F(File, HistoryIsASwitchOrATable) {
   EXPECT_FALSE(good({"--config", write_file("history = false\n")}).history);
-  const Config config = good({"--config", write_file("[history]\nwrite = false\n"
+  const Config config = good({"--config", write_file("[history]\nenabled = false\n"
                                                      "redact = ['/vm/*/pw', '/keys/**']\n")});
   EXPECT_FALSE(config.history);
   EXPECT_THAT(config.redact, ElementsAre("/vm/*/pw", "/keys/**"));
   EXPECT_TRUE(good({"--config", write_file("")}).redact.empty());
   const Config share =
-      good({"--config", write_file("[history]\nguest-mib = 0\nguest-daily-mib = 7\n")});
-  EXPECT_EQ(share.guest_mib, 0U);
-  EXPECT_EQ(share.guest_daily_mib, 7U);
-  EXPECT_THAT(complaint("[history]\nguest-mib = -1\n"), HasSubstr(":2: 'guest-mib' must be"));
+      good({"--config", write_file("[history]\nguest-burst = '0M'\nguest-rate = '7M/day'\n")});
+  EXPECT_EQ(share.guest_burst_bytes, 0U);
+  EXPECT_EQ(share.guest_bytes_per_day, 7U << 20);
+  EXPECT_THAT(complaint("[history]\nguest-burst = -1\n"),
+              HasSubstr(":2: invalid value '-1' for 'history.guest-burst'"));
   const store::KeepFree size =
-      good({"--config", write_file("[history]\nsize = '2G'\n")}).history_size;
+      good({"--config", write_file("[history]\nmax-size = '2G'\n")}).history_size;
   EXPECT_EQ(size.bytes({.free = 0, .total = 1ULL << 40}), 2ULL << 30);
   EXPECT_EQ(Config().history_size.bytes({.free = 0, .total = 50'000'000}), 5'000'000U);
-  EXPECT_THAT(complaint("[history]\nsize = 2\n"), HasSubstr(":2: 'size' must be"));
+  EXPECT_THAT(complaint("[history]\nmax-size = 2\n"),
+              HasSubstr(":2: invalid value '2' for 'history.max-size'"));
 }
 
 TEST_F(File, RedactTakesOnlyPatternsOfPaths) {
-  EXPECT_THAT(complaint("[history]\nredact = '/a'\n"), HasSubstr(":2: 'redact' must be an array"));
-  EXPECT_THAT(complaint("[history]\nredact = [\n'/a',\n'b']\n"), HasSubstr(":4: 'redact'"));
-  EXPECT_THAT(complaint("[history]\nredact = ['/a**']\n"), HasSubstr(":2: 'redact'"));
-  EXPECT_THAT(complaint("[history]\nredact = [7]\n"), HasSubstr(":2: 'redact'"));
-  EXPECT_EQ(complaint("[history]\nsheep = 1\n"), ":2: unknown key 'sheep'");
+  EXPECT_THAT(complaint("[history]\nredact = '/a'\n"),
+              HasSubstr(":2: invalid value '/a' for 'history.redact': expected an array"));
+  EXPECT_THAT(complaint("[history]\nredact = [\n'/a',\n'b']\n"),
+              HasSubstr(":4: invalid value 'b' for 'history.redact'"));
+  EXPECT_THAT(complaint("[history]\nredact = ['/a**']\n"), HasSubstr(":2: invalid value '/a**'"));
+  EXPECT_THAT(complaint("[history]\nredact = [7]\n"),
+              HasSubstr(":2: invalid value '7' for 'history.redact'"));
+  EXPECT_EQ(complaint("[history]\nsheep = 1\n"), ":2: unknown key 'history.sheep'");
   std::string many = "[history]\nredact = [";
   for (int i = 0; i < 101; ++i) many += "'/a',";
   EXPECT_THAT(complaint(many + "]\n"), HasSubstr("at most 100"));
@@ -133,52 +139,92 @@ TEST_F(File, KeepFreeIsAShareASizeOrBoth) {
   EXPECT_EQ(keeps("1G 5%", 1'000), 50U);
   EXPECT_EQ(keeps("0%", 1'000), 0U);
   EXPECT_EQ(good({}).keep_free, store::KeepFree());
-  for (const std::string bad : {"", "5", "51%", "1% 2%", "1M 1G", "-1%", "1T", "5 %", "5% ", "%"}) {
+  for (const std::string bad :
+       {"", "5", "51%", "1% 2%", "1M 1G", "-1%", "1X", "1% 1G 2%", "1G 5% 1G", "5 %", "5% ", "%"}) {
     EXPECT_THAT(complaint("[history]\nkeep-free = '" + bad + "'\n"),
-                HasSubstr("'keep-free' must be"))
+                HasSubstr("for 'history.keep-free': expected a percentage"))
         << bad;
   }
 }
 
+TEST_F(File, SizesAcceptUnits) {
+  const auto history = [this](const std::string& line) {
+    return good({"--config", write_file("[history]\n" + line + "\n")});
+  };
+  const store::KeepFree both{.percent = 10, .mib = 8192};
+  for (const std::string text : {"10% 8G", "10% 8 GiB", "8 GiB 10%"}) {
+    EXPECT_EQ(history("max-size = '" + text + "'").history_size, both) << text;
+  }
+  EXPECT_EQ(history("max-size = '8 GiB'").history_size.mib, 8192U);
+  EXPECT_EQ(history("max-size = '10GB'").history_size.mib, 9537U);
+  EXPECT_EQ(history("max-size = '1K'").history_size.mib, 1U) << "0 would mean unlimited";
+  EXPECT_EQ(history("max-size = 0").history_size.mib, 0U);
+  EXPECT_EQ(history("guest-burst = '1.5 MiB'").guest_burst_bytes, 3U << 19);
+  EXPECT_EQ(history("guest-rate = '1M/hour'").guest_bytes_per_day, 24U << 20);
+  for (const std::string rate : {"100M", "100/day", "100M/week", "1T/hour"}) {
+    EXPECT_THAT(complaint("[history]\nguest-rate = '" + rate + "'\n"), HasSubstr("\"100M/day\""));
+  }
+  EXPECT_THAT(complaint("journal-max-size = 256\n"), HasSubstr("from 4 MiB to 1 TiB with a unit"));
+}
+
+TEST_F(File, UnknownKeySuggestsClosestMatch) {
+  EXPECT_THAT(complaint("[history]\nsize = '1G'\n"), HasSubstr("did you mean 'history.max-size'?"));
+  EXPECT_THAT(complaint("[quota]\nwatchs = 1\n"), HasSubstr("did you mean 'quota.watches'?"));
+  EXPECT_THAT(complaint("log_level = 'info'\n"), HasSubstr("did you mean 'log-level'?"));
+  EXPECT_THAT(complaint("[shared-store]\n"), HasSubstr("did you mean 'ha-store'?"));
+  EXPECT_EQ(complaint("sheep = 1\n"), ":1: unknown key 'sheep'");
+}
+
 TEST_F(File, UnknownKeysAreErrorsWithFileAndLine) {
-  EXPECT_EQ(complaint("history = true\nhistroy = true\n"), ":2: unknown key 'histroy'");
-  EXPECT_EQ(complaint("[quota]\nnodes = 1\n\nsheep = 2\n"), ":4: unknown key 'sheep'");
-  EXPECT_EQ(complaint("[quota]\nsoft-memory = 2\n"), ":2: unknown key 'soft-memory'");
-  EXPECT_EQ(complaint("[quota-soft]\nnodes = 2\n"), ":2: unknown key 'nodes'");
-  EXPECT_EQ(complaint("[trace]\nlevel = 2\n"), ":2: unknown key 'level'");
-  EXPECT_EQ(complaint("[timeout]\nfoo = 2\n"), ":2: unknown key 'foo'");
+  EXPECT_EQ(complaint("history = true\nhistroy = true\n"),
+            ":2: unknown key 'histroy'; did you mean 'history'?");
+  EXPECT_EQ(complaint("[quota]\nnodes = 1\n\nsheep = 2\n"), ":4: unknown key 'quota.sheep'");
+  EXPECT_EQ(complaint("[quota]\nsoft-memory = 2\n"),
+            ":2: unknown key 'quota.soft-memory'; did you mean 'quota.memory'?");
+  EXPECT_EQ(complaint("[quota-soft]\nnodes = 2\n"), ":2: unknown key 'quota-soft.nodes'");
+  EXPECT_EQ(complaint("[trace]\nlevel = 2\n"), ":2: unknown key 'trace.level'");
+  EXPECT_EQ(complaint("[timeout]\nfoo = 2\n"), ":2: unknown key 'timeout.foo'");
   EXPECT_THAT(complaint("\n[sheep]\nfoo = 2\n"), HasSubstr(":2: unknown key 'sheep'"));
 }
 
 // vxenstored-replicate reads the same file, and complains of its keys itself.
 TEST_F(File, TablesOfTheReplicatorAreLeftToIt) {
   Config config;
-  const auto read = parse_text(
-      "/f",
-      "[replication]\netcd = ['http://[::1]:2379']\njournal = true\n[shared-store]\na = 1\n"
-      "[fleet]\nb = 1\n",
-      config);
+  const auto read =
+      parse_text("/f",
+                 "[replication]\netcd = ['http://[::1]:2379']\njournal = true\n[ha-store]\na = 1\n"
+                 "[fleet]\nb = 1\n",
+                 config);
   ASSERT_TRUE(read) << read.error().text;
   EXPECT_TRUE(config.journal_is_copied);
-  EXPECT_EQ(complaint("[replication]\njournal = 1\n"), ":2: 'journal' must be true or false");
+  EXPECT_EQ(
+      complaint("[replication]\njournal = 1\n"),
+      ":2: invalid value '1' for 'replication.journal': expected true or false, without quotes");
 }
 
 TEST_F(File, BadValuesAreErrorsWithFileAndLine) {
-  EXPECT_EQ(complaint("\nhistory = \"yes\"\n"), ":2: 'history' must be true or false");
+  EXPECT_EQ(complaint("\nhistory = \"yes\"\n"),
+            ":2: invalid value 'yes' for 'history': expected true or false, without quotes");
   EXPECT_EQ(complaint("durability = 'iron'\n"),
-            ":1: 'durability' must be memory, process, disk or quorum");
-  EXPECT_EQ(complaint("xen = true\n"), ":1: 'xen' must be auto, on or off");
+            ":1: invalid value 'iron' for 'durability': expected memory, process, disk or quorum");
+  EXPECT_EQ(complaint("xen = true\n"),
+            ":1: invalid value 'true' for 'xen': expected auto, on or off");
   EXPECT_EQ(complaint("state-dir = 7\n"),
-            ":1: 'state-dir' must be the name of a file or directory");
+            ":1: invalid value '7' for 'state-dir': expected a path in quotes");
   EXPECT_EQ(complaint("state-dir = ''\n"),
-            ":1: 'state-dir' must be the name of a file or directory");
-  EXPECT_THAT(complaint("[quota]\nnodes = -1\n"), HasSubstr(":2: 'nodes' must be a whole number"));
-  EXPECT_THAT(complaint("[quota]\nnodes = 1.5\n"), HasSubstr(":2: 'nodes'"));
-  EXPECT_THAT(complaint("[quota]\nnodes = 2147483648\n"), HasSubstr(":2: 'nodes'"));
-  EXPECT_THAT(complaint("[trace]\ncontrol = '+io'\n"), HasSubstr("must be an array"));
-  EXPECT_THAT(complaint("[trace]\ncontrol = [\n'+io',\n'io']\n"), HasSubstr(":4: 'control'"));
-  EXPECT_THAT(complaint("quota = 3\n"), HasSubstr(":1: 'quota' must be a table"));
-  EXPECT_THAT(complaint("journal-budget-mib = 1\n"), HasSubstr(":1: 'journal-budget-mib'"));
+            ":1: invalid value '' for 'state-dir': expected a path in quotes");
+  EXPECT_THAT(complaint("[quota]\nnodes = -1\n"),
+              HasSubstr(":2: invalid value '-1' for 'quota.nodes': expected an integer"));
+  EXPECT_THAT(complaint("[quota]\nnodes = 1.5\n"), HasSubstr(":2: invalid value '1.5'"));
+  EXPECT_THAT(complaint("[quota]\nnodes = 2147483648\n"),
+              HasSubstr(":2: invalid value '2147483648'"));
+  EXPECT_THAT(complaint("[trace]\ncontrol = '+io'\n"), HasSubstr("expected an array"));
+  EXPECT_THAT(complaint("[trace]\ncontrol = [\n'+io',\n'io']\n"),
+              HasSubstr(":4: invalid value 'io' for 'trace.control'"));
+  EXPECT_THAT(complaint("quota = 3\n"),
+              HasSubstr(":1: invalid value '3' for 'quota': expected a table"));
+  EXPECT_THAT(complaint("journal-max-size = '1M'\n"),
+              HasSubstr(":1: invalid value '1M' for 'journal-max-size'"));
 }
 
 TEST_F(File, WhatIsNoTomlIsAnErrorWithFileAndLine) {
@@ -188,7 +234,7 @@ TEST_F(File, WhatIsNoTomlIsAnErrorWithFileAndLine) {
 
 TEST_F(File, FileThatCannotBeReadIsAnError) {
   EXPECT_THAT(bad({"--config", dir_.path() + "/nowhere.toml"}), HasSubstr("nowhere.toml"));
-  EXPECT_THAT(bad({"--config", dir_.path()}), HasSubstr("cannot be read"));
+  EXPECT_THAT(bad({"--config", dir_.path()}), HasSubstr("cannot read "));
 }
 
 TEST_F(File, ReadAgainItIsTheSameFileWithTheSameOptionsBeforeIt) {
@@ -217,7 +263,7 @@ TEST_F(File, ReadAgainTheDefaultOneMayHaveComeAndMustNotHaveGone) {
   std::filesystem::remove(environment_.default_config_file);
   const auto gone = parse_again({}, *come);
   ASSERT_FALSE(gone);
-  EXPECT_THAT(gone.error().text, HasSubstr("cannot be read"));
+  EXPECT_THAT(gone.error().text, HasSubstr("cannot read "));
 }
 
 // Who waits for a writer serves nobody.
@@ -255,6 +301,10 @@ TEST_F(File, ExampleWithEveryKeyUncommentedGivesTheDefaults) {
   EXPECT_EQ(with.redacted(), without.redacted());
   EXPECT_EQ(with.keep_free, without.keep_free);
   EXPECT_EQ(with.history_size, without.history_size);
+  EXPECT_EQ(with.guest_burst_bytes, without.guest_burst_bytes);
+  EXPECT_EQ(with.guest_bytes_per_day, without.guest_bytes_per_day);
+  EXPECT_EQ(with.keep_connections, without.keep_connections);
+  EXPECT_EQ(with.log_level, without.log_level);
   EXPECT_EQ(with.xen, without.xen);
   EXPECT_EQ(with.keep_orphans, without.keep_orphans);
   EXPECT_EQ(with.long_directories, without.long_directories);

@@ -119,15 +119,15 @@ TEST_F(Locations, JournalBudgetFollowsTheMemoryUnlessNamed) {
   EXPECT_EQ(good({}).journal_budget_bytes, 25 * kMib);
   environment_.disk_bytes = [](const std::string&) { return kMib; };
   EXPECT_EQ(good({}).journal_budget_bytes, 4 * kMib);
-  const std::string file = write_file("journal-budget-mib = 8\n");
+  const std::string file = write_file("journal-max-size = '8M'\n");
   EXPECT_EQ(good({"--config", file}).journal_budget_bytes, 8 * kMib);
 }
 
 TEST_F(Locations, AfterRebootKeepsWithoutXenOnly) {
   EXPECT_TRUE(good({}).keep_after_reboot(false));
   EXPECT_FALSE(good({}).keep_after_reboot(true));
-  EXPECT_TRUE(good({"--after-reboot=keep"}).keep_after_reboot(true));
-  EXPECT_FALSE(good({"--after-reboot=empty"}).keep_after_reboot(false));
+  EXPECT_TRUE(good({"--on-reboot=restore"}).keep_after_reboot(true));
+  EXPECT_FALSE(good({"--on-reboot=reset"}).keep_after_reboot(false));
 }
 
 TEST_F(Locations, ToolsResolveWithTheOptionsTheyHave) {

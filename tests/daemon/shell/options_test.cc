@@ -90,8 +90,8 @@ TEST_F(Options, I1_LongOptionsHaveTheirEffect) {
       good({"--pid-file", "/p/pid", "--no-fork", "--trace-file=/t/trace", "--entry-nb=11",
             "--entry-size=12", "--watch-nb=13", "--transaction=14", "--perm-nb=15", "--path-max=16",
             "--quota=transaction-nodes=17", "--quota-soft=memory=18", "--timeout", "watch-event=19",
-            "--keep-orphans", "--long-directories=on", "--trace-control=+wrl", "--trace-control",
-            "-io"});
+            "--keep-orphans", "--large-directory-replies=on", "--trace-control=+wrl",
+            "--trace-control", "-io"});
   EXPECT_EQ(config.pid_file, "/p/pid");
   EXPECT_FALSE(config.daemonize);
   EXPECT_EQ(config.trace_file, "/t/trace");
@@ -111,7 +111,7 @@ TEST_F(Options, I1_LongOptionsHaveTheirEffect) {
 
 TEST_F(Options, OwnOptionsHaveTheirEffect) {
   const Config config = good({"--state-dir=/s", "--journal-dir=/j", "--durability=disk",
-                              "--after-reboot=empty", "--history=off", "--xen=off"});
+                              "--on-reboot=reset", "--history=off", "--xen=off"});
   EXPECT_EQ(config.state_dir, "/s");
   EXPECT_EQ(config.history_dir(), "/s/history.git");
   EXPECT_EQ(config.journal_dir, "/j");
@@ -120,7 +120,7 @@ TEST_F(Options, OwnOptionsHaveTheirEffect) {
   EXPECT_FALSE(config.history);
   EXPECT_EQ(config.xen, XenMode::kOff);
   EXPECT_EQ(good({"--durability", "memory"}).durability, store::Durability::kMemory);
-  EXPECT_EQ(good({"--after-reboot", "keep"}).after_reboot, AfterReboot::kKeep);
+  EXPECT_EQ(good({"--on-reboot", "restore"}).after_reboot, AfterReboot::kKeep);
   EXPECT_EQ(good({"--xen", "on"}).xen, XenMode::kOn);
 }
 
@@ -131,10 +131,10 @@ TEST_F(Options, AStoreWithAQuorumHasNoGuestsAndOutlivesBoots) {
   EXPECT_EQ(config.xen, XenMode::kOff);
   EXPECT_TRUE(config.keep_after_reboot(true));
   EXPECT_TRUE(config.journal_is_copied);
-  EXPECT_THAT(bad({"--durability=quorum", "--xen=on"}), HasSubstr("does not go with xen on"));
-  EXPECT_THAT(bad({"--durability=quorum", "--after-reboot=empty"}),
-              HasSubstr("does not go with after-reboot empty"));
-  EXPECT_THAT(bad({"--durability=quorum", "-U"}), HasSubstr("cannot be taken over"));
+  EXPECT_THAT(bad({"--durability=quorum", "--xen=on"}), HasSubstr("with xen 'on'"));
+  EXPECT_THAT(bad({"--durability=quorum", "--on-reboot=reset"}),
+              HasSubstr("with on-reboot 'reset'"));
+  EXPECT_THAT(bad({"--durability=quorum", "-U"}), HasSubstr("with --live-update"));
 }
 
 TEST_F(Options, I1_EveryQuotaOfTheTableCanBeNamed) {
@@ -162,22 +162,23 @@ TEST_F(Options, I1_PathLimitIsCappedAndZeroIsTheCap) {
 }
 
 TEST_F(Options, I1_BadValuesAreFatalAndNamed) {
-  EXPECT_THAT(bad({"-E", "many"}), HasSubstr("'many' is not a whole number"));
+  EXPECT_THAT(bad({"-E", "many"}),
+              HasSubstr("invalid value 'many' for -E,--entry-nb: expected an integer"));
   EXPECT_THAT(bad({"-E", "-1"}), HasSubstr("'-1'"));
   EXPECT_THAT(bad({"-E", "2147483648"}), HasSubstr("2147483648"));
   EXPECT_THAT(bad({"-E", "1x"}), HasSubstr("'1x'"));
   EXPECT_THAT(bad({"-E", ""}), HasSubstr("-E"));
   EXPECT_THAT(bad({"-E"}), HasSubstr("--entry-nb"));
-  EXPECT_THAT(bad({"-Q", "nodes"}), HasSubstr("name=number"));
-  EXPECT_THAT(bad({"-Q", "sheep=3"}), HasSubstr("no quota 'sheep'"));
+  EXPECT_THAT(bad({"-Q", "nodes"}), HasSubstr("NAME=NUMBER"));
+  EXPECT_THAT(bad({"-Q", "sheep=3"}), HasSubstr("unknown quota 'sheep'"));
   EXPECT_THAT(bad({"-Q", "soft-memory=3"}), HasSubstr("soft-memory"));
-  EXPECT_THAT(bad({"-q", "nodes=3"}), HasSubstr("no soft quota 'nodes'"));
-  EXPECT_THAT(bad({"-w", "tea=3"}), HasSubstr("no timeout 'tea'"));
+  EXPECT_THAT(bad({"-q", "nodes=3"}), HasSubstr("unknown soft quota 'nodes'"));
+  EXPECT_THAT(bad({"-w", "tea=3"}), HasSubstr("unknown timeout 'tea'"));
   EXPECT_THAT(bad({"--trace-control=io"}), HasSubstr("'io'"));
   EXPECT_THAT(bad({"--trace-control=+tea"}), HasSubstr("'+tea'"));
   EXPECT_THAT(bad({"--durability=iron"}),
-              HasSubstr("'iron' is not memory, process, disk or quorum"));
-  EXPECT_THAT(bad({"--after-reboot=auto"}), HasSubstr("empty or keep"));
+              HasSubstr("'iron' for --durability: expected memory, process, disk or quorum"));
+  EXPECT_THAT(bad({"--on-reboot=auto"}), HasSubstr("reset or restore"));
   EXPECT_THAT(bad({"--history=yes"}), HasSubstr("on or off"));
   EXPECT_THAT(bad({"--xen=maybe"}), HasSubstr("auto, on or off"));
 }
@@ -236,6 +237,31 @@ TEST_F(Options, Bug_HelpBesideOptionsOfAnotherProgramIsAnError) {
   EXPECT_EQ(help.error().exit_code, 1);
   EXPECT_THAT(help.error().text, HasSubstr("--live"));
   EXPECT_EQ(parse({"-N", "--help"}).error().exit_code, 0);
+}
+
+TEST_F(Options, LogLevelOverridesFile) {
+  EXPECT_EQ(good({}).log_level, LogLevel::kInfo);
+  const std::string file = write_file("log-level = 'error'\n");
+  EXPECT_EQ(good({"--config", file}).log_level, LogLevel::kError);
+  EXPECT_EQ(good({"--config", file, "--log-level", "debug"}).log_level, LogLevel::kDebug);
+  EXPECT_THAT(bad({"--log-level=loud"}), HasSubstr("expected error, warning, info or debug"));
+}
+
+TEST_F(Options, CheckConfigReportsResult) {
+  const auto check = [this](std::vector<const char*> argv) {
+    argv.insert(argv.begin(), "vxenstored");
+    return check_config(static_cast<int>(argv.size()), argv.data(), environment_)
+        .value_or(EarlyExit{"not requested", -1});
+  };
+  EXPECT_EQ(check({"-N"}).exit_code, -1);
+  EXPECT_EQ(check({"--check-config"}).exit_code, 0);
+  EXPECT_THAT(check({"--check-config", "-V"}).text, HasSubstr("warning: option -V,--verbose"));
+  EXPECT_EQ(check({"--frobnicate", "--check-config"}).exit_code, 1);
+  EXPECT_EQ(check({"--check-config", "--durability=quorum", "--xen=on"}).exit_code, 1);
+  environment_.default_config_file = write_file("\nxen = 'maybe'\n");
+  const EarlyExit invalid = check({"--check-config"});
+  EXPECT_EQ(invalid.exit_code, 1);
+  EXPECT_THAT(invalid.text, HasSubstr(environment_.default_config_file + ":2: invalid value"));
 }
 
 TEST_F(Options, HelpAndVersionEndEarlyWithSuccess) {

@@ -224,7 +224,7 @@ TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatDiesMeanwhileLosesNobody) {
           built_ + " \"$@\"\n",
       *stays);
   EXPECT_TRUE(says("going on for one that was replaced"));
-  EXPECT_TRUE(says("after a death of signal 9"));
+  EXPECT_TRUE(says("after a crash (signal 9)"));
   EXPECT_EQ(write(*stays, "/a", "1"), "");
   EXPECT_EQ(read(*client(), "/a"), "1");
 }
@@ -237,7 +237,7 @@ TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatIsGoneWithoutATraceLosesNobody) {
       "while [ -e /proc/$daemon ]; do sleep 0.01; done\nexec " +
           built_ + " \"$@\"\n",
       *stays);
-  ASSERT_TRUE(says("after a death of signal 9")) << supervised_->output();
+  ASSERT_TRUE(says("after a crash (signal 9)")) << supervised_->output();
   EXPECT_EQ(write(*stays, "/a", "1"), "");
   EXPECT_EQ(read(*client(), "/a"), "1");
 }

@@ -111,7 +111,7 @@ TEST_F(SwapCrashPoints, Bug_TheSupervisorDiesWhileTheDaemonIsBetweenTwoStepsOfGi
     EXPECT_EQ(daemon_of(now) == daemon, serves_still);
     if (HasFailure()) return;
   }
-  EXPECT_THAT(output(), Not(HasSubstr("died while it wrote a checkpoint")));
+  EXPECT_THAT(output(), Not(HasSubstr("crashed while writing a checkpoint")));
   swap_to(stock_binary());
 }
 

@@ -406,7 +406,7 @@ TEST_F(ThereAndBack, AProgramThatCannotBeRunCostsAPauseAndSaysSo) {
   EXPECT_EQ(read(one, "/a"), "1");
   EXPECT_EQ(write(one, "/a", "2"), "");
   // What was prepared for the other program is no checkpoint that killed the daemon.
-  EXPECT_THAT(output(), Not(HasSubstr("died while it wrote a checkpoint")));
+  EXPECT_THAT(output(), Not(HasSubstr("crashed while writing a checkpoint")));
   back();
   EXPECT_EQ(read(one, "/a"), "2");
 }
