@@ -119,7 +119,8 @@ void add_files_and_form(CLI::App& app, std::optional<std::string>& config_file, 
             "Read the configuration from FILE (default /etc/vxenstored/vxenstored.toml)",
             [&](const std::string& file) { config_file = file; });
   // check_config() acts on this flag.
-  app.add_flag(kCheckOption, "Validate the command line and the configuration file, then exit");
+  app.add_flag_callback(
+      kCheckOption, [] {}, "Validate the command line and the configuration file, then exit");
   add_word(app, "--log-level", "LEVEL",
            "Set the log level: error, warning, info (default) or debug", &parse_log_level,
            kLogLevelNames, config.log_level);
