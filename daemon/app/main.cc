@@ -98,8 +98,8 @@ class Configuration {
         config::parse_config_again(argc_, argv_, environment_, parts.config.config_file);
     if (!next) {
       spdlog::error(
-          "configuration: reload failed: {}. The previous settings remain in effect; fix the file "
-          "and send SIGHUP again",
+          "configuration: reload failed, keeping the previous settings until the file is fixed and "
+          "reloaded (SIGHUP): {}",
           next.error().text);
       return;
     }

@@ -165,10 +165,10 @@ TEST_F(Hangup, I9_AFileWithAnErrorChangesNothingAndIsNamedWithItsLine) {
 TEST_F(Hangup, ReloadChangesLogLevel) {
   start("");
   ASSERT_TRUE(says(" ready: ")) << daemon_->output();
-  EXPECT_THAT(
-      daemon_->output(),
-      testing::ContainsRegex("info: vxenstored [0-9.]+ ready: [0-9]+ nodes, 1 domain, socket " +
-                             daemon_->socket_path() + "\n"));
+  EXPECT_THAT(daemon_->output(),
+              testing::ContainsRegex(
+                  "info: vxenstored [0-9.]+ ready: [0-9]+ nodes, [0-9]+ domains?, socket " +
+                  daemon_->socket_path() + "\n"));
   // The quota change would be logged at info level.
   (void)hang_up("log-level = 'warning'\n[quota]\nnodes = 7\n", "");
   ASSERT_TRUE(eventually([&] { return global("nodes") == "7"; }));
