@@ -153,9 +153,9 @@ TEST_F(Hangup, I9_TheCommandLineWinsStill) {
 TEST_F(Hangup, I9_AFileWithAnErrorChangesNothingAndIsNamedWithItsLine) {
   start("[quota]\nnodes = 100\n");
   const std::string said =
-      hang_up("[quota]\nnodes = 200\n\nsheep = 3\n", "configuration: " + file_ + ":4: ");
-  EXPECT_THAT(said, HasSubstr("error"));
-  EXPECT_THAT(said, HasSubstr("unknown key 'sheep'"));
+      hang_up("[quota]\nnodes = 200\n\nsheep = 3\n", ": " + file_ + ":4: ");
+  EXPECT_THAT(said, HasSubstr("error: configuration: reload failed"));
+  EXPECT_THAT(said, HasSubstr("unknown key 'quota.sheep'"));
   EXPECT_EQ(std::count(said.begin(), said.end(), '\n'), 1) << said;
   EXPECT_EQ(global("nodes"), "100");
   (void)hang_up("[quota]\nnodes = 200\n", "quota.nodes: 100 -> 200");
