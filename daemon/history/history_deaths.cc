@@ -20,7 +20,6 @@ namespace vxs::daemon {
 struct HistoryDeaths::Words {
   std::uint64_t magic;
   std::uint64_t version;  ///< of the program, hashed
-  std::uint64_t unused;
   std::uint64_t died_at;
   std::uint64_t deaths;
 };
@@ -38,7 +37,7 @@ struct HistoryDeaths::Note {
 
 namespace {
 
-constexpr std::uint64_t kMagic = 0x3173687461656468;  // "hdeaths1", as bytes
+constexpr std::uint64_t kMagic = 0x3268736172636876;  // "vhcrash2", as bytes
 constexpr std::size_t kStackBytes = 64 << 10;
 constexpr int kSignals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
 
@@ -96,7 +95,7 @@ tl::expected<std::unique_ptr<HistoryDeaths>, std::string> HistoryDeaths::watch(
   if (size < 0) return failed();
   const std::uint64_t hashed = std::hash<std::string>{}(version);
   if (size != sizeof words || words.magic != kMagic || words.version != hashed) {
-    words = {kMagic, hashed, 0, 0, 0};
+    words = {kMagic, hashed, 0, 0};
     // Now, so that a full disk is met here: there is room for it then.
     if (::pwrite(note->file.get(), &words, sizeof words, 0) != sizeof words) return failed();
   }

@@ -1,5 +1,5 @@
-// What becomes of an epoch above the size, as an earlier version leaves it: its newest part is
-// copied, and takes its place.
+// Truncates an epoch that is too large after the size limit was set or lowered: its newest commits
+// are copied, and the copy replaces the epoch.
 #include <sstream>
 
 #include "store/history/epoch_copy.hh"

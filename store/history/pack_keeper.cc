@@ -67,10 +67,8 @@ std::optional<std::int64_t> deadline_of(std::string_view list, std::string_view 
     if (!line.starts_with(name)) continue;
     const std::string_view number = line.substr(std::min(line.size(), name.size() + 1));
     std::int64_t deadline = 0;
-    const auto end = number.data() + number.size();
-    const auto read = std::from_chars(number.data(), end, deadline);
-    // Without a number it is a list of an earlier version: the whole grace.
-    return read.ec == std::errc{} && read.ptr == end ? deadline : epoch_seconds() + kGraceSeconds;
+    std::from_chars(number.data(), number.data() + number.size(), deadline);
+    return deadline;
   }
   return std::nullopt;
 }

@@ -118,7 +118,6 @@ std::optional<ConflictCause> conflict_cause(const HistoryCommit& commit) {
     if (key == "request") cause.request = value;
     if (key == "path") cause.path = value;
   }
-  if (cause.seq == Seq{0}) cause.seq.reset();  // so it was written at first
   if (!cause.seq) cause.domid.reset();
   return cause;
 }

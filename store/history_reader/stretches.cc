@@ -67,7 +67,7 @@ LineSize measure_line(const std::map<std::string, std::uint64_t>& stretches, con
 LineSize measure_changes(const std::map<std::string, std::uint64_t>& stretches,
                          const Times& times) {
   LineSize line;
-  bool is_known = true;  // an earlier version did not write it down
+  bool is_known = true;  // false for packs that were fetched from another host
   for (const auto& [stretch, bytes] : stretches) {
     if (!stretch.empty() && !stretch.starts_with(kEpoch)) continue;
     line.bytes += bytes;
@@ -106,8 +106,6 @@ ReadResult<HistorySize> measure_history(const Repository& repository, std::int64
   HistorySize size{.changes = measure_changes(stretches, times),
                    .minutes = measure_line(stretches, times, "minutes", now),
                    .hours = measure_line(stretches, times, "hours", now)};
-  // Of an earlier version's the hours were made of all minutes, and those of all changes.
-  if (!size.minutes.since) size.minutes.since = size.hours.since;
   if (!size.changes.since) {
     const auto end = end_of_oldest_epoch(repository);
     if (!end) return tl::make_unexpected(end.error());

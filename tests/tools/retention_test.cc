@@ -73,7 +73,7 @@ TEST_F(VxsRetentionTest, SaysSinceWhenEachPartIsThereAndHowLongItWillBe) {
   EXPECT_THAT(text, HasSubstr("The history may take 67.1 MB"));
 }
 
-TEST_F(VxsRetentionTest, WhatAnEarlierVersionWroteIsAsOldAsIsKnown) {
+TEST_F(VxsRetentionTest, EstimatesAgeWhenPackGroupTimesAreMissing) {
   write(200);
   std::filesystem::remove(repository + "/vxenstored/stretches");
   reopen();

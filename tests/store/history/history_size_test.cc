@@ -107,7 +107,7 @@ class HistorySizeTest : public HistoryFixture {
   [[nodiscard]] Seq minutes_begin() const {
     const std::string format = "--format='%(trailers:key=Minutes-Since,valueonly,separator=)'";
     const Output log = git(repository, "log " + format + " minutes --");
-    if (log.status != 0) return 0;  // an earlier version's, which has none yet
+    if (log.status != 0) return 0;  // written without a size limit: no rollup yet
     for (const std::string& line : lines(log.text)) {
       if (!line.empty()) return std::stoull(line);
     }
@@ -367,8 +367,8 @@ TEST_F(HistorySizeTest, ARepositoryWithMinutesAloneGetsItsHours) {
   expect_whole();
 }
 
-// As an earlier version leaves it, and three times too large.
-TEST_F(HistorySizeTest, AnOldRepositoryIsBroughtToItsSizeAndKeepsItsNewestPart) {
+// The repository is three times larger than the new limit.
+TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommits) {
   constexpr std::uint64_t kLarge = 3 * kSize;
   scenario.time_step_us = 50'000;  // minutes take little of the size then, as on a host
   size = 0;
