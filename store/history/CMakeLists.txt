@@ -6,6 +6,7 @@ vxs_library(vxs_history
     commit_window.cc
     conflict_ring.cc
     deed.cc
+    device_name.cc
     domain_life.cc
     fold_rate.cc
     history_lives.cc

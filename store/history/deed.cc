@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "protocol/escape.hh"
+#include "store/history/device_name.hh"
 #include "store/history/subject.hh"
 #include "store/history/xen_path.hh"
 
@@ -66,14 +67,14 @@ bool are_all(std::span<const Device> devices, std::span<const ShownChange> chang
   });
 }
 
-std::string device_name(std::string_view device_class, std::string_view device) {
+std::string escaped_device_name(std::string_view device_class, std::string_view device) {
   constexpr std::size_t kMost = 32;  // a guest may have "devices" of any name
   const auto cut = [](std::string_view name) {
     std::string text = protocol::escaped(name.substr(0, kMost));
     if (name.size() > kMost) text += kEllipsis;
     return text;
   };
-  return cut(device_class) + ' ' + cut(device);
+  return device_name(cut(device_class), cut(device));
 }
 
 /// True if the commit makes or removes a VM or devices as a whole.
@@ -91,7 +92,7 @@ bool find_whole(std::span<const ShownChange> changes, ChangeKind kind, std::opti
   deed.kind = Deed::Kind::kDevices;
   deed.domid = std::get<0>(roots.devices.front());
   for (const auto& [domid, device_class, device] : roots.devices) {
-    deed.names.push_back(device_name(device_class, device));
+    deed.names.push_back(escaped_device_name(device_class, device));
   }
   return true;
 }
@@ -123,7 +124,7 @@ Deed deed_of(std::span<const ShownChange> changes, std::optional<DomId> by) {
   if (!sets || !is_device(path) || path.rest.empty() || first->value.empty()) return deed;
   deed.kind = Deed::Kind::kDevice;
   deed.domid = path.domid;
-  deed.names.push_back(device_name(path.device_class, path.device));
+  deed.names.push_back(escaped_device_name(path.device_class, path.device));
   deed.is_front = path.side == XenPath::Side::kFront;
   deed.keeper = path.keeper;
   deed.key = path.rest;

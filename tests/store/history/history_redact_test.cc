@@ -289,7 +289,7 @@ TEST(RedactedMessage, LeavesOutWhatIsHiddenAndNothingElse) {
           "Request: create+ /tool \"\"\nRequest: create /tool/x <redacted>\nRequest: create /b "
           "1\nBoot: b\n");
   EXPECT_EQ(
-      redacted("web1's vif 0: back-end InitWait", "Request: write /local/domain/5/state 1→2\n"),
+      redacted("web1's vif0: back-end InitWait", "Request: write /local/domain/5/state 1→2\n"),
       "dom5: 1 node under /local/domain/5/state" + rest +
           "Request: write /local/domain/5/state <redacted>\nBoot: b\n");
   EXPECT_EQ(redacted("merge transaction 7: web1 write /tool/x 3", "",

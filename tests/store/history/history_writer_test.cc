@@ -69,8 +69,8 @@ TEST_F(HistoryWriterTest, SubjectsSayWhoDidWhat) {
   scenario.write("/tool/x", "\x1b[31m\n", 5);
   flush();
   EXPECT_EQ(log("--reverse --format='%an <%ae>|%s' main"),
-            "dom5 <dom5@testhost>|dom5 adds vif 0 to dom5\n"
-            "dom5 <dom5@testhost>|dom5's vif 0: front-end Connected\n"
+            "dom5 <dom5@testhost>|dom5 adds vif0 to dom5\n"
+            "dom5 <dom5@testhost>|dom5's vif0: front-end Connected\n"
             "dom5 <dom5@testhost>|dom5 create /tool/x \"two words\"\n"
             "dom0 <dom0@testhost>|dom0 perms /tool/x n5#2,r0#stale\n"
             "dom5 <dom5@testhost>|dom5 rm device\n"

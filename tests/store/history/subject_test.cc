@@ -54,26 +54,26 @@ TEST_F(SubjectTest, TheLifeOfAVm) {
   create_vm("web2");
   EXPECT_EQ(subject(), "xl creates web2 (dom3)\n");
   add_vif();
-  EXPECT_EQ(subject(), "xl adds vif 0 to web2 (dom3)\n");
+  EXPECT_EQ(subject(), "xl adds vif0 to web2 (dom3)\n");
   scenario.write(kBack + "/state", "2");
-  EXPECT_EQ(subject(), "web2's vif 0: back-end InitWait\n");
+  EXPECT_EQ(subject(), "web2's vif0: back-end InitWait\n");
   by(scenario.write(kBack + "/hotplug-status", "connected"), "xenstore-write",
      "unit=systemd-udevd.service pid=790 command=vif-bridge");
-  EXPECT_EQ(subject(), "vif-bridge: web2's vif 0: hotplug-status connected\n");
+  EXPECT_EQ(subject(), "vif-bridge: web2's vif0: hotplug-status connected\n");
   by(scenario.write("/tool/x", "1"), "xenstore-write",
      "unit=command=xl.service pid=790 command=sh");
   EXPECT_EQ(subject(), "sh create /tool/x 1\n") << "anybody may name a unit";
   scenario.write(kFront + "/state", "4", 3);
-  EXPECT_EQ(subject(), "web2's vif 0: front-end Connected\n");
+  EXPECT_EQ(subject(), "web2's vif0: front-end Connected\n");
   by(scenario.write(kFront + "/state", "5"), "xl");
-  EXPECT_EQ(subject(), "xl: web2's vif 0: front-end Closing\n");
+  EXPECT_EQ(subject(), "xl: web2's vif0: front-end Closing\n");
   scenario.write(kHome + "/data/ready", "1", 3);
   EXPECT_EQ(subject(), "web2 create data/ready 1\n");
   by(scenario.commit({{ChangeKind::kRemove, kFront, "", {}, false},
                       {ChangeKind::kRemove, kBack, "", {}, false}},
                      CommitKind::kTransaction),
      "xl");
-  EXPECT_EQ(subject(), "xl removes vif 0 from web2 (dom3)\n");
+  EXPECT_EQ(subject(), "xl removes vif0 from web2 (dom3)\n");
   by(scenario.remove(kHome), "xl");
   EXPECT_EQ(subject(), "xl removes web2 (dom3)\n");
   by(scenario.remove("/libxl/3"), "xl");
@@ -95,17 +95,17 @@ TEST_F(SubjectTest, ANameThatSaysItIsAnotherIsNotUsedAndBytesAreEscaped) {
   scenario.write(kHome + "/name", "a\x1b[2J\nSeq: 9");
   flush();
   add_vif();
-  EXPECT_EQ(subject(), "xl adds vif 0 to \"a\\x1b[2J\\nSeq: 9\" (dom3)\n");
+  EXPECT_EQ(subject(), "xl adds vif0 to \"a\\x1b[2J\\nSeq: 9\" (dom3)\n");
   scenario.write(kHome + "/name", "daemon");
   flush();
   scenario.write(kFront + "/state", "4", 3);
-  EXPECT_EQ(subject(), "dom3's vif 0: front-end Connected\n");
+  EXPECT_EQ(subject(), "dom3's vif0: front-end Connected\n");
 }
 
 TEST_F(SubjectTest, AGuestMakesNoSubjectLong) {
   create_vm("web2");
   scenario.write(kHome + "/device/" + std::string(200, 'x') + "/" + std::string(300, 'y'), "1", 3);
-  EXPECT_EQ(subject(), "web2 adds " + std::string(32, 'x') + "… " + std::string(32, 'y') +
+  EXPECT_EQ(subject(), "web2 adds " + std::string(32, 'x') + "…/" + std::string(32, 'y') +
                            "… to web2 (dom3)\n");
 }
 
