@@ -89,11 +89,12 @@ std::string ring_slot_status(const SessionArea& area) {
 /// CONTROL vxs-history: gives the history thread an order, or says how far one is.
 ControlResult order_history(HistoryThread* history, ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::Error::kInval);
-  if (history == nullptr) return "refused this daemon writes no history";
-  std::uint64_t number = 0;
-  const char* const end = args[0].data() + args[0].size();
-  const auto read = std::from_chars(args[0].data(), end, number);
-  if (args.size() == 1 && read.ec == std::errc{} && read.ptr == end) {
+  if (history == nullptr) return "error history is disabled in this daemon";
+  if (args.size() == 2 && args[0] == "status") {
+    std::uint64_t number = 0;
+    const char* const end = args[1].data() + args[1].size();
+    const auto read = std::from_chars(args[1].data(), end, number);
+    if (read.ec != std::errc{} || read.ptr != end) return tl::unexpected(protocol::Error::kInval);
     return history->orders().answer(number).substr(0, protocol::kMaxPayload - 1);
   }
   return std::to_string(history->orders().add({args.begin(), args.end()}));
@@ -393,7 +394,7 @@ void Daemon::start_history() {
     error ? spdlog::error("{}", sentence) : spdlog::info("{}", sentence);
   };
   history_ = std::make_unique<HistoryThread>(env, options, journal(), std::move(hooks),
-                                             config_.state_dir + "/history-deaths");
+                                             config_.state_dir + "/history-crash-count");
   history_->keep_free(config_.keep_free);
   const bool exists = env.exists(options.repository);
   if (on_one_file_system(config_.journal_dir, exists ? options.repository : config_.state_dir)) {
@@ -404,7 +405,7 @@ void Daemon::start_history() {
 void Daemon::add_control_commands() {
   Control& control = server_->control();
   control.add("vxs-history",
-              {.parameters = "<number>|pin <name> <commit>|unpin <name>|redact <pattern>",
+              {.parameters = "status <id>|pin <name> <commit>|unpin <name>|redact <pattern>",
                .run = [this](ControlArgs args) { return order_history(history_.get(), args); }});
   add_log_commands(
       control, trace_, [this] { observer_.trace_changed(); }, stats_);

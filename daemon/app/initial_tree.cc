@@ -51,7 +51,7 @@ tl::expected<void, protocol::Error> make_initial_tree(Server& server) {
   for (const std::string_view path : {"/tool", "/tool/xenstored"}) {
     if (server.head().tree().find(path) == nullptr) changes.push_back(node(path, own));
   }
-  return server.commit_daemon(changes, "initial tree");
+  return server.commit_daemon(changes, "create initial tree");
 }
 
 }  // namespace vxs::daemon

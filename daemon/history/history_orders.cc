@@ -11,8 +11,8 @@ namespace vxs::daemon {
 namespace {
 
 constexpr std::size_t kRemembered = 100;
-constexpr std::string_view kWaiting = "waiting";
-constexpr std::string_view kBusy = "busy";
+constexpr std::string_view kWaiting = "pending";
+constexpr std::string_view kBusy = "running";
 
 tl::expected<void, store::HistoryError> obey(store::HistoryWriter& writer,
                                              const std::vector<std::string>& words) {
@@ -28,7 +28,9 @@ tl::expected<void, store::HistoryError> obey(store::HistoryWriter& writer,
     }
     return {};
   }
-  return store::mismatch("the history knows no such order");
+  return store::mismatch(
+      "invalid history command: expected status <id>, pin <name> <commit>, unpin <name> or redact "
+      "<pattern>...");
 }
 
 }  // namespace
@@ -58,7 +60,7 @@ void HistoryOrders::carry_out(store::HistoryWriter& writer) {
     const auto done = obey(writer, order.words);
     // The next writer is asked again.
     if (!done && done.error().code == store::HistoryWriter::kWrittenAnew) return;
-    std::string answer = done ? "done" : "refused " + done.error().message;
+    std::string answer = done ? "done" : "error " + done.error().message;
     if (done && order.words[0] == "redact") answer = kBusy;
     const std::lock_guard lock(mutex_);
     const auto at = std::ranges::find(orders_, order.number, &Order::number);
@@ -71,7 +73,7 @@ void HistoryOrders::look_at(const store::HistoryStats& stats) {
   for (Order& order : orders_) {
     if (!order.answer.starts_with(kBusy)) continue;
     if (!stats.redact_error.empty()) {
-      order.answer = "refused " + stats.redact_error;
+      order.answer = "error " + stats.redact_error;
     } else if (stats.to_redact_bytes == 0) {
       order.answer = "done";
     } else {

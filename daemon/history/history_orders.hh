@@ -22,8 +22,8 @@ class HistoryOrders {
   /// The words of an order: "pin NAME COMMIT", "unpin NAME" or "redact RULE...". Returns its
   /// number. Main thread.
   [[nodiscard]] std::uint64_t add(std::vector<std::string> words);
-  /// How it goes: "waiting", "busy DONE ALL" (bytes), "done", "refused WHY", or "unknown" for an
-  /// order of an earlier daemon, or one of long ago. Any thread.
+  /// How it goes: "pending", "running DONE TOTAL" (bytes), "done", "error MESSAGE", or "unknown"
+  /// for an order of an earlier daemon, or one of long ago. Any thread.
   [[nodiscard]] std::string answer(std::uint64_t number) const;
 
   /// Carries out what waits. Call it between two records. History thread.
@@ -35,7 +35,7 @@ class HistoryOrders {
   struct Order {
     std::uint64_t number = 0;
     std::vector<std::string> words;
-    std::string answer = "waiting";
+    std::string answer = "pending";
   };
 
   mutable std::mutex mutex_;

@@ -167,7 +167,7 @@ bool HistoryThread::fail(const store::HistoryError& error) {
     }
     // There is room for a whole tree, but again not for the pack of what waits.
     const bool fits = room_.refused() <= room_.space(options_.repository).free;
-    if (failing() && !fits) skip_ = "the file system had no room for them";
+    if (failing() && !fits) skip_ = "not enough disk space for these changes";
   }
   if (!failing()) {
     state_.store(State::kFailing);
@@ -379,12 +379,12 @@ bool HistoryThread::complete_summary(store::HistoryWriter& writer, const store::
 
 HistoryThread::Gap HistoryThread::explain_gap(Seq from, std::uint64_t missing) const {
   if (from <= beginning_.taken_at) {
-    return {"journal and checkpoints were lost, the state is this history's own", 0};
+    return {"journal and checkpoints were lost; state restored from the history", 0};
   }
-  if (from == beginning_.anew_from) return {"history was off", beginning_.missing_records};
+  if (from == beginning_.anew_from) return {"history was disabled", beginning_.missing_records};
   if (!skip_.empty()) return {skip_, missing};
-  if (from <= rested_to_) return {"the file system was nearly full", missing};
-  return {"the journal no longer has these records", missing};
+  if (from <= rested_to_) return {"low disk space", missing};
+  return {"records are no longer in the journal", missing};
 }
 
 bool HistoryThread::take_snapshot(store::HistoryWriter& writer, Seq from) {
@@ -447,7 +447,8 @@ bool HistoryThread::publish_if_due(store::HistoryWriter& writer, Found found, bo
 bool HistoryThread::follow(store::HistoryWriter& writer) {
   Pace pace;
   auto tail = store::open_tail(env_, journal_, perms_, writer.durable_seq() + 1);
-  if (deaths_at(tail->position()) >= kSkipAfter) skip_ = "writing them ended the daemon twice";
+  if (deaths_at(tail->position()) >= kSkipAfter)
+    skip_ = "writing these records crashed the daemon twice";
   while (true) {
     take_wish(pace);
     if (!complete_summary(writer, *tail, pace)) return false;

@@ -69,7 +69,7 @@ Lifecycle::Result<const Domain*> Lifecycle::know(DomId domid, Check check) {
     if (!dead_.contains(domid) && confirm_identity(info)) return domain;
     // F8: another life has this domid. The old one goes first, or the new one would inherit.
     rings_.detach(domid);
-    if (const auto gone = destroy(domid, "died"); !gone) {
+    if (const auto gone = destroy(domid, "destroyed"); !gone) {
       dead_.insert(domid);
       return tl::unexpected(gone.error());
     }
@@ -228,7 +228,7 @@ void Lifecycle::connect(DomId domid, Rings::Begin begin) {
 Lifecycle::Result<void> Lifecycle::release(DomId domid) {
   assert(!domains_.permanent(domid));
   if (!domains_.introduced(domid)) return tl::unexpected(Error::kNoent);
-  return destroy(domid, "was released", true);
+  return destroy(domid, "released", true);
 }
 
 Lifecycle::Result<void> Lifecycle::resume(DomId domid) {

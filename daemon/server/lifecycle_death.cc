@@ -22,7 +22,7 @@ constexpr std::size_t kMaxCommitBytes = std::size_t{1} << 20;
 constexpr std::size_t kBytesPerChange = 64;
 /// Guests may die together: after so many nodes others are served first.
 constexpr std::uint64_t kNodesAtOnce = 500;
-constexpr std::string_view kDied = "died";
+constexpr std::string_view kDied = "destroyed";
 
 /// Byte order with '/' before everything, so that a subtree is a range.
 bool tree_order(std::string_view a, std::string_view b) {
@@ -99,7 +99,7 @@ Lifecycle::Result<bool> Lifecycle::clean_nodes(DomId domid, std::string_view how
   }
   removed.insert(removed.end(), changed.begin(), changed.end());
 
-  const std::string note = fmt::format("domain {} {}", domid, how);
+  const std::string note = fmt::format("clean up after dom{} ({})", domid, how);
   for (auto begin = removed.begin(); begin != removed.end();) {
     auto end = begin;
     for (std::size_t bytes = 0; end != removed.end() && bytes < kMaxCommitBytes; ++end) {
@@ -199,7 +199,7 @@ void Lifecycle::clean_up_unknown_domains() {
   }
   unknown_domains_due_ = false;
   for (const auto& [domid, count] : strangers) {
-    if (!clean_nodes(domid, "is not known any more")) {
+    if (!clean_nodes(domid, "unknown domain")) {
       unknown_domains_due_ = true;
       continue;
     }

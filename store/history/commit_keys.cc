@@ -182,12 +182,12 @@ class Trailers {
       take_process(text);
     } else if (name == "Connection" || name == "Started-By") {
       take_process(text);
-    } else if (name == "Life") {
+    } else if (name == "Domain-Event") {
       found_({Kind::kLife, domain_});
       says_what = true;
-    } else if (name == "Folded") {
+    } else if (name == "Squashed") {
       is_folded = true;
-    } else if (name == "Summary") {
+    } else if (name == "Aggregated") {
       found_({Kind::kLate, {}});
     } else if (name == "Previous-Epoch") {
       epoch = number_of(text);

@@ -134,7 +134,7 @@ void append_snapshot_trailers(std::string& out, const SnapshotParts& parts) {
   append_moment(out, parts.has_commit ? "After-Seq" : "Seq", parts.seq, parts.time_us);
   if (parts.gap_from != 0) {
     append_trailer(out, "Gap", gap_text(parts));
-    append_trailer(out, "Changes", parts.changes);
+    append_trailer(out, "Missing-Changes", parts.changes);
   }
   if (!parts.reason.empty()) append_escaped_trailer(out, "Reason", parts.reason);
   if (!parts.boot_id.empty()) append_trailer(out, "Boot", parts.boot_id);
@@ -196,13 +196,13 @@ void append_record_lines(std::string& out, const MessageParts& parts) {
 std::string make_folded_message(const FoldedParts& parts) {
   const MessageParts& first = parts.first;
   const std::string range = std::to_string(first.seq) + ".." + std::to_string(parts.last_seq);
-  std::string out = parts.one_domain ? domain_name(first.origin.domid) : "several domains";
-  out += ": " + std::to_string(parts.count) + " commits folded, Seq " + range + ", " +
-         groups_of(first) + "\n\n";
+  const std::string actor =
+      parts.one_domain ? vm_label(first, first.origin.domid) : "multiple domains";
+  std::string out = squashed_subject(actor, parts.count, parts.last_seq, first) + "\n\n";
   append_moment(out, "Seq", parts.last_seq, parts.last_us);
   append_trailer(out, "Domain",
-                 parts.one_domain ? std::to_string(first.origin.domid) : std::string("several"));
-  append_trailer(out, "Folded", range + ' ' + std::to_string(parts.count));
+                 parts.one_domain ? std::to_string(first.origin.domid) : std::string("multiple"));
+  append_trailer(out, "Squashed", range + ' ' + std::to_string(parts.count));
   out += parts.lines;
   append_became(out, first.changes);
   if (!first.boot_id.empty()) append_trailer(out, "Boot", first.boot_id);
@@ -215,13 +215,13 @@ void append_more_requests(std::string& out, std::size_t count) {
 
 std::string make_summary_message(const SummaryParts& parts) {
   const MessageParts& first = parts.first;
-  const std::string who = parts.one_domain ? domain_name(first.origin.domid) : "several domains";
-  std::string out = who + " beyond its share: " + groups_of(first) + ", " +
-                    std::to_string(parts.count) + " requests summed up\n\n";
+  std::string out = parts.one_domain ? vm_label(first, first.origin.domid) : "multiple domains";
+  out += ": aggregate " + count_text(parts.count, "request") + " (over history quota), " +
+         groups_of(first) + "\n\n";
   append_moment(out, "After-Seq", parts.after_seq, parts.last_us);
   append_trailer(out, "Domain",
-                 parts.one_domain ? std::to_string(first.origin.domid) : std::string("several"));
-  append_trailer(out, "Summary",
+                 parts.one_domain ? std::to_string(first.origin.domid) : std::string("multiple"));
+  append_trailer(out, "Aggregated",
                  std::to_string(parts.first_seq) + ".." + std::to_string(parts.last_seq) + ' ' +
                      std::to_string(parts.count));
   out += parts.lines;
@@ -230,7 +230,7 @@ std::string make_summary_message(const SummaryParts& parts) {
 }
 
 std::string make_life_message(const LifeParts& parts) {
-  std::string out = domain_name(parts.domid) + ' ';
+  std::string out = vm_label(parts.name, parts.domid) + ": ";
   out += parts.event;
   out += "\n\n";
   append_moment(out, "Seq", parts.seq, parts.time_us);
@@ -239,14 +239,14 @@ std::string make_life_message(const LifeParts& parts) {
     append_trailer(out, "Incarnation", parts.incarnation);
   }
   if (parts.connection != 0) append_trailer(out, "Connection", parts.connection);
-  append_trailer(out, "Life", parts.event);
+  append_trailer(out, "Domain-Event", parts.event);
   if (!parts.boot_id.empty()) append_trailer(out, "Boot", parts.boot_id);
   return out;
 }
 
 std::string make_split_message(std::string_view path, Seq after_seq, std::int64_t time_us,
                                std::string_view boot_id) {
-  std::string out = "split ";
+  std::string out = "history: split ";
   const bool cut = path.size() > kMaxSubjectPath;
   if (cut) out += kEllipsis;
   protocol::append_escaped(out, cut ? path.substr(path.size() - kMaxSubjectPath) : path);
@@ -259,8 +259,8 @@ std::string make_split_message(std::string_view path, Seq after_seq, std::int64_
 
 std::string make_epoch_message(Seq after_seq, std::int64_t time_us, std::string_view boot_id) {
   const std::string seq = std::to_string(after_seq);
-  std::string out = "up to Seq " + seq + " a commit a minute; each change: refs/epochs/" + seq +
-                    ", while there is room\n\n";
+  std::string out = "history: end epoch at #" + seq + " (individual commits in refs/epochs/" + seq +
+                    " until it expires)\n\n";
   append_moment(out, "After-Seq", after_seq, time_us);
   append_trailer(out, kPreviousEpoch, after_seq);
   if (!boot_id.empty()) append_trailer(out, "Boot", boot_id);
@@ -268,7 +268,8 @@ std::string make_epoch_message(Seq after_seq, std::int64_t time_us, std::string_
 }
 
 std::string make_minutes_message(Seq after_seq, std::int64_t time_us, std::string_view boot_id) {
-  std::string out = "up to Seq " + std::to_string(after_seq) + " a commit an hour\n\n";
+  std::string out = "history: start rollup/1m after #" + std::to_string(after_seq) +
+                    " (older commits are hourly)\n\n";
   append_moment(out, "After-Seq", after_seq, time_us);
   append_trailer(out, kMinutesSince, after_seq);
   if (!boot_id.empty()) append_trailer(out, "Boot", boot_id);
@@ -283,10 +284,11 @@ bool is_seam(std::string_view message) noexcept {
 std::string make_snapshot_message(const SnapshotParts& parts) {
   std::string out;
   if (parts.gap_from != 0) {
-    out = "gap: Seq " + gap_text(parts) + ", " + std::to_string(parts.changes) + " changes";
-    if (!parts.reason.empty()) out += ", " + protocol::escaped(parts.reason);
+    out = "gap: " + count_text(parts.changes, "change") + " missing (" +
+          seq_range(parts.gap_from, parts.gap_to) + ')';
+    if (!parts.reason.empty()) out += ": " + protocol::escaped(parts.reason);
   } else {
-    out = "snapshot: the whole tree at Seq " + std::to_string(parts.seq);
+    out = "snapshot: full tree at #" + std::to_string(parts.seq);
   }
   out += "\n\n";
   append_snapshot_trailers(out, parts);
@@ -294,7 +296,7 @@ std::string make_snapshot_message(const SnapshotParts& parts) {
 }
 
 std::string make_beginning_message(const SnapshotParts& parts) {
-  std::string out = "empty tree at Seq " + std::to_string(parts.seq) + ": ";
+  std::string out = "reset: empty tree at #" + std::to_string(parts.seq) + ": ";
   out += protocol::escaped(parts.reason) + "\n\n";
   append_snapshot_trailers(out, parts);
   return out;
@@ -372,7 +374,7 @@ Seq newest_seq_trailer(std::string_view message) noexcept {
 }
 
 Seq first_seq_trailer(std::string_view message, Seq seq) noexcept {
-  const std::uint64_t first = number_trailer(message, "Folded");  // "1235..1250 16"
+  const std::uint64_t first = number_trailer(message, "Squashed");  // "1235..1250 16"
   return first == 0 ? seq : first;
 }
 

@@ -85,6 +85,7 @@ struct LifeParts {
   Seq seq = 0;
   std::int64_t time_us = 0;
   DomId domid = 0;
+  std::string_view name{};       ///< from vm_name(); empty if unknown
   std::string_view incarnation;  ///< "": not known
   ConnectionId connection = 0;   ///< whose request it was; 0: nobody's
   std::string_view event;        ///< "shutdown crash"
@@ -107,7 +108,7 @@ inline constexpr std::string_view kPreviousEpoch = "Previous-Epoch";
 [[nodiscard]] std::string make_minutes_message(Seq after_seq, std::int64_t time_us,
                                                std::string_view boot_id);
 /// The trailer of that one.
-inline constexpr std::string_view kMinutesSince = "Minutes-Since";
+inline constexpr std::string_view kMinutesSince = "Rollup-Start";
 /// True for both: the tree is that of the commit before.
 [[nodiscard]] bool is_seam(std::string_view message) noexcept;
 
@@ -155,7 +156,7 @@ inline constexpr std::size_t kShownValueBytes = 48;
 /// The newest record whose changes a commit of main has: "Seq" or "After-Seq"; 0: it is none of
 /// ours.
 [[nodiscard]] Seq newest_seq_trailer(std::string_view message) noexcept;
-/// The Seq of the first record of a commit of main: that of "Folded", else `seq`.
+/// The Seq of the first record of a commit of main: that of "Squashed", else `seq`.
 [[nodiscard]] Seq first_seq_trailer(std::string_view message, Seq seq) noexcept;
 /// The text of a trailer, "" if there is none.
 [[nodiscard]] std::string_view text_trailer(std::string_view message,

@@ -67,16 +67,6 @@ bool are_all(std::span<const Device> devices, std::span<const ShownChange> chang
   });
 }
 
-std::string escaped_device_name(std::string_view device_class, std::string_view device) {
-  constexpr std::size_t kMost = 32;  // a guest may have "devices" of any name
-  const auto cut = [](std::string_view name) {
-    std::string text = protocol::escaped(name.substr(0, kMost));
-    if (name.size() > kMost) text += kEllipsis;
-    return text;
-  };
-  return device_name(cut(device_class), cut(device));
-}
-
 /// True if the commit makes or removes a VM or devices as a whole.
 bool find_whole(std::span<const ShownChange> changes, ChangeKind kind, std::optional<DomId> by,
                 Deed& deed) {
@@ -98,6 +88,16 @@ bool find_whole(std::span<const ShownChange> changes, ChangeKind kind, std::opti
 }
 
 }  // namespace
+
+std::string escaped_device_name(std::string_view device_class, std::string_view device) {
+  constexpr std::size_t kMost = 32;  // a guest may have "devices" of any name
+  const auto cut = [](std::string_view name) {
+    std::string text = protocol::escaped(name.substr(0, kMost));
+    if (name.size() > kMost) text += kEllipsis;
+    return text;
+  };
+  return device_name(cut(device_class), cut(device));
+}
 
 std::string_view new_value(const ShownChange& change) noexcept {
   constexpr std::string_view kArrow = "→";

@@ -35,6 +35,10 @@ struct Deed {
 /// `by`: the domain that did it, which does not make its own home. `changes` outlive the result.
 [[nodiscard]] Deed deed_of(std::span<const ShownChange> changes, std::optional<DomId> by);
 
+/// Returns device_name() for untrusted input: both parts are escaped and truncated to 32 bytes.
+[[nodiscard]] std::string escaped_device_name(std::string_view device_class,
+                                              std::string_view device);
+
 /// What a value was changed to: "4" of "3→4".
 [[nodiscard]] std::string_view new_value(const ShownChange& change) noexcept;
 

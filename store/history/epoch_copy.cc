@@ -62,7 +62,7 @@ HistoryResult<void> EpochCopy::begin_with_snapshot() {
                              .time_us = commit->author_time * kSecondUs,
                              // "pinned NAME": so no two pins share a commit, and neither needs
                              // the other's packs.
-                             .reason = line_->stretch() + ": what was before it went",
+                             .reason = line_->stretch() + ": earlier history expired",
                              .boot_id = text_trailer(commit->message, "Boot")});
   if (auto done = line_->write(*commit, message); !done) return done;
   copied_[snapshot_] = {line_->tip().commit, commit->tree};

@@ -10,6 +10,10 @@
 
 namespace vxs::store {
 
+/// The rollup branches. Their pack groups are named "<branch> <seq>".
+inline constexpr std::string_view kMinuteRollup = "rollup/1m";
+inline constexpr std::string_view kHourRollup = "rollup/1h";
+
 inline constexpr std::string_view kEpochs = "refs/epochs/";
 inline constexpr std::string_view kEpoch = "epoch ";
 /// Of the newest part of an epoch, once the rest has gone.

@@ -18,10 +18,12 @@ HistoryResult<void> HistoryWriter::add_state(const StateRecord& record) {
   const auto root = shadow_->flush();
   if (!root) return tl::unexpected(root.error());
   const std::string_view now = step->text.empty() ? *text : step->text;
+  const std::string name = *domid == 0 ? std::string() : names_->of(*domid);
   add_own(*root, record.seq, record.time_us,
           make_life_message({.seq = record.seq,
                              .time_us = record.time_us,
                              .domid = *domid,
+                             .name = name,
                              .incarnation = life_value(now, "incarnation"),
                              .connection = record.request.connection,
                              .event = step->event,

@@ -50,7 +50,7 @@ void HistoryWriter::sign_off() {
 HistoryResult<void> HistoryWriter::read_head() {
   const auto main = files_.read_ref(RepositoryFiles::kMain);
   if (!main) return tl::unexpected(main.error());
-  const auto noted = files_.read_own("noted");
+  const auto noted = files_.read_own("last-seq");
   if (!noted) return tl::unexpected(noted.error());
   std::string_view rest;
   const auto word = [&rest] {
@@ -97,7 +97,7 @@ HistoryResult<void> HistoryWriter::note_newest() {
   std::string line = head_.commit.hex() + ' ' + std::to_string(last_added_) + ' ' + boot_id_ + '\n';
   // Where the head says the same the file only makes the next start quicker. A power cut may keep
   // the file and not the new head of main, so it has the line of the former one, too.
-  auto done = files_.write_own("noted", line + noted_, last_added_ > head_.seq);
+  auto done = files_.write_own("last-seq", line + noted_, last_added_ > head_.seq);
   if (done) noted_ = std::move(line);
   return done;
 }

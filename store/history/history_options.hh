@@ -30,7 +30,7 @@ struct HistoryOptions {
   /// Whose commits have no rate: the control domain's and the store domain's (G1).
   std::vector<DomId> without_fold_rate{0};
   /// What a guest's commits may add to the packs: so many bytes at once (0: any number), and so
-  /// many a day, by the records' times. Beyond that its values are `<left out>`, and what it makes
+  /// many a day, by the records' times. Beyond that its values are `<omitted>`, and what it makes
   /// and removes is summed up in one commit a minute, or as seldom as its share pays for. Those of
   /// without_fold_rate have no such limit.
   std::uint64_t guest_at_once = 64U << 20U;

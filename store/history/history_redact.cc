@@ -9,10 +9,10 @@
 namespace vxs::store {
 namespace {
 
-/// In vxenstored/: a line "done GLOB" for each rule that somebody gave, or "due GLOB" while the old
-/// values are still there.
-constexpr std::string_view kRules = "redact";
-constexpr std::string_view kDue = "due";
+/// In vxenstored/: a line "done GLOB" for each rule that somebody gave, or "pending GLOB" while the
+/// old values are still there.
+constexpr std::string_view kRules = "redact-rules";
+constexpr std::string_view kDue = "pending";
 /// So many commits each time, since new records wait meanwhile; and twice as many as came.
 constexpr std::uint64_t kFewestPerStep = 500;
 constexpr std::uint64_t kMostPerStep = 5000;
@@ -31,14 +31,14 @@ HistoryResult<void> HistoryWriter::read_rules() {
   redact(options_.redact);
   if (!*is_rewritten) return {};
   if (auto done = write_rules(); !done) return done;
-  if (auto done = files_.remove("vxenstored/rewritten"); !done) return done;
+  if (auto done = files_.remove("vxenstored/rewrite-state"); !done) return done;
   // If a power cut brought it back, what comes next would go.
   return files_.sync_directory(files_.path() + "/vxenstored");
 }
 
 HistoryResult<void> HistoryWriter::write_rules() {
   std::string text;
-  for (const Rule& rule : rules_) text += (rule.due ? "due " : "done ") + rule.glob + '\n';
+  for (const Rule& rule : rules_) text += (rule.due ? "pending " : "done ") + rule.glob + '\n';
   return files_.write_own(kRules, text);
 }
 

@@ -21,7 +21,7 @@ constexpr std::string_view kNewPlace = "/vxenstored/new";
 constexpr std::string_view kPacks = "/objects/pack/";
 /// In vxenstored/: what the new history is, from the moment that it is there. Lines "complete",
 /// "pack NAME", "ref ID NAME" and "noted TEXT".
-constexpr std::string_view kComplete = "rewritten";
+constexpr std::string_view kComplete = "rewrite-state";
 constexpr std::array<const char*, 3> kPackFiles{".keep", ".pack", ".idx"};
 constexpr std::size_t kNewPackMemory = 4U << 20U;
 constexpr std::uint64_t kNewPackBytes = 256U << 20U;
@@ -211,12 +211,12 @@ HistoryResult<void> HistoryRewrite::finish() {
     text += "ref " + written_.at(ref.commit).commit.hex() + ' ' + ref.name + '\n';
   }
   // The first line is main's: "<head> <seq> <boot>".
-  const auto noted = files_.read_own("noted");
+  const auto noted = files_.read_own("last-seq");
   if (!noted) return tl::unexpected(noted.error());
   const auto head = ObjectId::from_hex(noted->substr(0, noted->find(' ')));
   if (const auto now = head ? written_.find(*head) : written_.end(); now != written_.end()) {
     const std::size_t rest = noted->find(' ');
-    text += "noted " + now->second.commit.hex() +
+    text += "last-seq " + now->second.commit.hex() +
             noted->substr(rest, noted->find('\n', rest) + 1 - rest);
   }
   return files_.write_own(kComplete, text);
@@ -240,7 +240,7 @@ NewHistory parse_new_history(const std::string& text) {
     const auto id = ObjectId::from_hex(first);
     if (kind == "pack") history.packs.push_back(first);
     if (kind == "ref" && id) history.refs.emplace_back(name, *id);
-    if (kind == "noted") history.noted = line.substr(kind.size() + 1) + '\n';
+    if (kind == "last-seq") history.noted = line.substr(kind.size() + 1) + '\n';
   }
   return history;
 }
@@ -339,7 +339,7 @@ HistoryResult<bool> finish_rewrite(RepositoryFiles& files) {
   const NewHistory history = parse_new_history(*text);
   // Nothing goes for a history that is not whole, whoever took a part of it away.
   if (!are_all_there(files, history.packs)) {
-    if (auto done = files.remove("vxenstored/rewritten"); !done) {
+    if (auto done = files.remove("vxenstored/rewrite-state"); !done) {
       return tl::unexpected(done.error());
     }
     return finish_rewrite(files);
@@ -347,9 +347,9 @@ HistoryResult<bool> finish_rewrite(RepositoryFiles& files) {
   const auto take_place = [&]() -> HistoryResult<void> {
     if (auto done = move_packs(files, history.packs); !done) return done;
     if (auto done = move_refs(files, history.refs); !done) return done;
-    if (auto done = files.write_own("noted", history.noted); !done) return done;
+    if (auto done = files.write_own("last-seq", history.noted); !done) return done;
     if (auto done = remove_old_objects(files, history.packs); !done) return done;
-    for (const char* name : {"vxenstored/obsolete", "vxenstored/joined"}) {
+    for (const char* name : {"vxenstored/obsolete", "vxenstored/repack-state"}) {
       if (auto done = files.remove(name); !done) return done;
     }
     return {};

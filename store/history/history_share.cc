@@ -9,8 +9,8 @@
 namespace vxs::store {
 namespace {
 
-/// In vxenstored/beyond-share: a summary was yet to be written.
-constexpr std::string_view kMissing = "summary-missing";
+/// In vxenstored/over-quota: a summary was yet to be written.
+constexpr std::string_view kMissing = "aggregate-pending";
 constexpr std::size_t kShownHash = 12;
 
 using HandleHalves = std::array<std::uint64_t, 2>;
@@ -44,7 +44,7 @@ std::optional<GuestShare::Guest> parse_guest(std::string_view line) {
 }  // namespace
 
 HistoryResult<void> HistoryWriter::read_beyond_share() {
-  const auto text = files_.read_own("beyond-share");
+  const auto text = files_.read_own("over-quota");
   if (!text) return tl::unexpected(text.error());
   beyond_share_ = *text;
   for (std::string_view rest = *text; !rest.empty();) {
@@ -61,7 +61,7 @@ HistoryResult<void> HistoryWriter::note_beyond_share() {
   if (lacks_summary_ || !summary_.empty()) text = std::string(kMissing) + '\n';
   for (const auto& guest : share_.beyond()) text += guest_line(guest);
   if (text == beyond_share_) return {};
-  if (auto done = files_.write_own("beyond-share", text); !done) return done;
+  if (auto done = files_.write_own("over-quota", text); !done) return done;
   beyond_share_ = std::move(text);
   return {};
 }

@@ -11,7 +11,7 @@ namespace vxs::store {
 namespace {
 
 /// In vxenstored/ while the copy takes the epoch's place: "SEQ COMMIT".
-constexpr std::string_view kShortened = "shortened";
+constexpr std::string_view kShortened = "truncate-state";
 /// So many commits each time.
 constexpr std::size_t kCopiedPerStep = 1000;
 

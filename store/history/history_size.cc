@@ -32,8 +32,10 @@ Seq records_of_epoch(std::uint64_t size) {
 
 HistoryResult<void> HistoryWriter::open_minutes() {
   constexpr std::int64_t kMinuteUs = 60 * kSecondUs;
-  MinuteLine::Kind hours{"hours", 60 * kMinuteUs, true, 8, options_.size / kHoursPart};
-  MinuteLine::Kind minutes{"minutes", kMinuteUs, false, 30, options_.size / kMinutesPart};
+  MinuteLine::Kind hours{std::string(kHourRollup), 60 * kMinuteUs, true, 8,
+                         options_.size / kHoursPart};
+  MinuteLine::Kind minutes{std::string(kMinuteRollup), kMinuteUs, false, 30,
+                           options_.size / kMinutesPart};
   minutes_ = std::make_unique<MinuteLine>(
       files_, *objects_, *keeper_, std::move(minutes),
       std::make_unique<MinuteLine>(files_, *objects_, *keeper_, std::move(hours)));

@@ -40,12 +40,13 @@ HistoryResult<void> HistoryWriter::complete(const Tree& tree, Seq seq, std::int6
   const auto root = take_tree(tree, seq, domains);
   if (!root) return tl::unexpected(root.error());
   if (*root == head_.tree) return {};
-  add_own(*root, last_added_, time_us,
-          make_snapshot_message({.seq = last_added_,
-                                 .has_commit = true,
-                                 .time_us = time_us,
-                                 .reason = "a summary of guests beyond their share was lost",
-                                 .boot_id = boot_id_}));
+  add_own(
+      *root, last_added_, time_us,
+      make_snapshot_message({.seq = last_added_,
+                             .has_commit = true,
+                             .time_us = time_us,
+                             .reason = "a pending aggregate commit of over-quota guests was lost",
+                             .boot_id = boot_id_}));
   return {};
 }
 
@@ -97,9 +98,9 @@ HistoryResult<void> HistoryWriter::begin_empty(const StartRecord& start, Seq fro
   const auto root = shadow_->flush();
   if (!root) return tl::unexpected(root.error());
   const std::uint64_t lost = (start.seq - from) % kSeqJump;
-  std::string_view reason = "the state of an earlier boot ends here";
+  std::string_view reason = "host rebooted";
   if (head_.commit.is_null()) {
-    reason = "what was before it is lost";
+    reason = "earlier history is unavailable";
   } else if (before == boot_id_) {
     reason = "journal and checkpoints were lost";
   }

@@ -237,7 +237,7 @@ class HistoryWriter {
   RepositoryFiles files_;
   std::string host_;
   std::string boot_id_;
-  std::string noted_;  ///< the line that the file `noted` has for main's head
+  std::string noted_;  ///< the line that the file `last-seq` has for main's head
   std::unique_ptr<ObjectStore> objects_;
   std::unique_ptr<ShadowTree> shadow_;
   std::unique_ptr<VmNames> names_;

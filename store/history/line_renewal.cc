@@ -93,7 +93,7 @@ HistoryResult<void> LineRenewal::copy(const ObjectId& id) {
     message = make_snapshot_message({.seq = seq,
                                      .has_commit = true,
                                      .time_us = commit->author_time * kSecondUs,
-                                     .reason = "what was before it went: the history has its size",
+                                     .reason = "earlier history expired (size limit)",
                                      .boot_id = text_trailer(commit->message, "Boot")});
   }
   if (auto done = line_->write(*commit, message); !done) return done;

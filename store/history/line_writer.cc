@@ -21,8 +21,8 @@ LineWriter::LineWriter(RepositoryFiles& files, ObjectStore& objects, PackKeeper&
       person_(std::move(person)),
       stretch_(std::move(stretch)),
       tip_(tip) {
-  std::string file = stretch_;  // "minutes 1234"
-  for (char& c : file) c = c == ' ' ? '-' : c;
+  std::string file = stretch_;  // "rollup/1m 1234"
+  for (char& c : file) c = c == ' ' || c == '/' ? '-' : c;
   pack_.spool_to(files_.spool(file, kInMemory));
   pack_.compress_commits();
 }

@@ -20,6 +20,12 @@ constexpr std::size_t kMinutesPerStep = 100;
 /// Where no epoch is left to go, some branch has more than this part of the size.
 constexpr std::uint64_t kPartsAboveSize = 4;
 
+/// Returns the name of a rollup's state file in vxenstored/: "rollup-1m" for "rollup/1m".
+std::string state_file(std::string branch) {
+  std::ranges::replace(branch, '/', '-');
+  return branch;
+}
+
 }  // namespace
 
 MinuteLine::MinuteLine(RepositoryFiles& files, ObjectStore& objects, PackKeeper& keeper, Kind kind,
@@ -64,7 +70,7 @@ HistoryResult<void> MinuteLine::open(const ObjectId& above) {
 /// In vxenstored/ is "NUMBER SINCE", and while it goes over to another stretch also the id of the
 /// commit that the ref is moved to, and what was true before.
 HistoryResult<void> MinuteLine::read_place(const ObjectId& tip) {
-  const auto text = files_.read_own(kind_.name);
+  const auto text = files_.read_own(state_file(kind_.name));
   if (!text) return tl::unexpected(text.error());
   std::istringstream words(*text);
   Place before;
@@ -77,8 +83,8 @@ HistoryResult<void> MinuteLine::read_place(const ObjectId& tip) {
     if (auto done = keeper_.drop_stretch(stretch); !done) return done;
   }
   if (went_to.empty()) return {};
-  return files_.write_own(
-      kind_.name, std::to_string(place_.number) + ' ' + std::to_string(place_.since) + '\n');
+  return files_.write_own(state_file(kind_.name), std::to_string(place_.number) + ' ' +
+                                                      std::to_string(place_.since) + '\n');
 }
 
 HistoryResult<void> MinuteLine::leave_out(const HistoryError& error) {
@@ -137,7 +143,7 @@ HistoryResult<void> MinuteLine::take(const ObjectId& id, bool is_own) {
       parse_utc_time(text_trailer(message, "Time")).value_or(commit->author_time * kSecondUs);
   // Otherwise a guest beyond its share would make hours as long as minutes are.
   const bool joins = kind_.joins_writes && !text_.empty() && text_.takes(message, time_us) &&
-                     !text_trailer(message, "Summary").empty();
+                     !text_trailer(message, "Aggregated").empty();
   if (MinuteText::stands_alone(message) && !joins) {
     if (auto done = end_minute(); !done) return done;
     host_ = commit->host;
@@ -161,7 +167,7 @@ HistoryResult<void> MinuteLine::take(const ObjectId& id, bool is_own) {
 HistoryResult<void> MinuteLine::end_minute() {
   if (text_.empty()) return {};
   const std::string daemon = person();
-  last_.author = text_.domain() == "several" ? daemon : author_;
+  last_.author = text_.domain() == "multiple" ? daemon : author_;
   last_.host = host_;
   auto done = line_->write(last_, text_.message());
   text_.clear();
@@ -270,10 +276,10 @@ HistoryResult<void> MinuteLine::go_over(Seq seq) {
   const Place before = std::exchange(place_, Place{number, seq});
   const ObjectId tip = next->tip().commit;
   const std::string both = text(place_) + ' ' + tip.hex() + ' ' + text(before) + '\n';
-  if (auto done = files_.write_own(kind_.name, both); !done) return done;
+  if (auto done = files_.write_own(state_file(kind_.name), both); !done) return done;
   if (auto done = files_.write_ref(ref_, tip); !done) return done;
   line_ = std::move(next);
-  return files_.write_own(kind_.name, text(place_) + '\n');
+  return files_.write_own(state_file(kind_.name), text(place_) + '\n');
 }
 
 HistoryResult<void> MinuteLine::drop_unused(std::optional<Seq> oldest) {

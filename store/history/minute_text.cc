@@ -29,7 +29,7 @@ void for_each_trailer(std::string_view message, Visit&& visit) {
 /// What follows the record's own line.
 bool is_detail(std::string_view line) noexcept {
   return line.starts_with("Request: ") || line.starts_with("Started-By: ") ||
-         line.starts_with("Life: ");
+         line.starts_with("Domain-Event: ");
 }
 
 /// The paths that lines name, for the subject.
@@ -62,8 +62,8 @@ std::size_t count_of(std::string_view message) noexcept {
   const std::size_t domain = message.find("\nDomain: ");
   if (domain == std::string_view::npos) return 0;
   std::string_view next = message.substr(message.find('\n', domain + 1) + 1);
-  if (!next.starts_with("Folded: ") && !next.starts_with("Summary: ")) return 0;
-  next = next.substr(0, next.find('\n'));  // "Folded: 1235..1250 16"
+  if (!next.starts_with("Squashed: ") && !next.starts_with("Aggregated: ")) return 0;
+  next = next.substr(0, next.find('\n'));  // "Squashed: 1235..1250 16"
   std::size_t count = 0;
   std::from_chars(next.data() + next.rfind(' ') + 1, next.data() + next.size(), count);
   return std::max<std::size_t>(count, 1);
@@ -89,7 +89,7 @@ void MinuteText::add(std::string_view message, std::int64_t time_us) {
     boot_ = boot_of(message);
     first_ = first_seq_trailer(message, newest_seq_trailer(message));
   } else if (domain != domain_) {
-    domain_ = "several";
+    domain_ = "multiple";
   }
   last_ = newest_seq_trailer(message);
   time_us_ = time_us;
@@ -121,7 +121,7 @@ void MinuteText::add_record(std::string_view message, std::int64_t time_us) {
     if (name == "Connection") connection = text;
     if (name == "Transaction") transaction = text;
     if (name == "Base-Seq") base = text;
-    if (name == "Started-By" || name == "Life") details = line;
+    if (name == "Started-By" || name == "Domain-Event") details = line;
   });
   lines_ += "Record: " + std::to_string(last_) + " time=";
   append_seconds(lines_, time_us);
@@ -147,13 +147,14 @@ std::string MinuteText::message() const {
   const std::string range = std::to_string(first_) + ".." + std::to_string(last_);
   const std::vector<ShownChange> changes = changes_of(lines);
   MessageParts parts;
+  parts.seq = first_;
   parts.changes = changes;
-  std::string who = "several domains";
-  if (domain_ != "several") who = domain_ == "daemon" ? domain_ : "dom" + domain_;
-  std::string out = who + ": " + std::to_string(count_) + " commits folded, Seq " + range + ", " +
-                    groups_of(parts) + "\n\nSeq: " + std::to_string(last_) + "\nTime: ";
+  std::string who = "multiple domains";
+  if (domain_ != "multiple") who = domain_ == "daemon" ? domain_ : "dom" + domain_;
+  std::string out = squashed_subject(who, count_, last_, parts) +
+                    "\n\nSeq: " + std::to_string(last_) + "\nTime: ";
   append_utc_time(out, time_us_);
-  out += "\nDomain: " + domain_ + "\nFolded: " + range + ' ' + std::to_string(count_) + '\n';
+  out += "\nDomain: " + domain_ + "\nSquashed: " + range + ' ' + std::to_string(count_) + '\n';
   out += lines;
   append_more_requests(out, unlisted_);
   if (!boot_.empty()) out += "Boot: " + boot_ + '\n';

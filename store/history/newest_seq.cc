@@ -14,7 +14,7 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   const auto main = files.read_ref(RepositoryFiles::kMain);
   if (!main) return tl::unexpected(main.error());
   if (main->is_null()) return Seq{0};
-  const auto noted = files.read_own("noted");
+  const auto noted = files.read_own("last-seq");
   if (!noted) return tl::unexpected(noted.error());
   // Clients wait for a start, and to open the objects takes the longer the more there are.
   const std::string start = main->hex() + ' ';

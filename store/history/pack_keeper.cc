@@ -107,7 +107,7 @@ HistoryResult<void> PackKeeper::open() {
   std::ranges::sort(*names);  // what is joined again after a crash is the same pack again
   const auto listed = files_.read_own("obsolete");
   if (!listed) return tl::unexpected(listed.error());
-  const auto joined = files_.read_own("joined");
+  const auto joined = files_.read_own("repack-state");
   if (!joined) return tl::unexpected(joined.error());
   const std::string newest = joined->substr(0, joined->find('\n'));
   const bool is_published = std::ranges::binary_search(*names, newest + ".idx");
@@ -386,7 +386,7 @@ HistoryResult<bool> PackKeeper::join_some(Clock::time_point now) {
   for (const std::string& name : joining.names) {
     note += name + ' ' + std::to_string(epoch_seconds() + kGraceSeconds) + '\n';
   }
-  if (auto done = files_.write_own("joined", note, false); !done) {
+  if (auto done = files_.write_own("repack-state", note, false); !done) {
     return tl::unexpected(done.error());
   }
   // It may have got its name while it was joined.
@@ -395,7 +395,8 @@ HistoryResult<bool> PackKeeper::join_some(Clock::time_point now) {
     return tl::unexpected(done.error());
   }
   if (auto done = replace(joining.names, *merged, now); !done) return tl::unexpected(done.error());
-  if (auto done = files_.remove("vxenstored/joined"); !done) return tl::unexpected(done.error());
+  if (auto done = files_.remove("vxenstored/repack-state"); !done)
+    return tl::unexpected(done.error());
   return true;
 }
 

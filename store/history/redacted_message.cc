@@ -28,7 +28,7 @@ RequestWords told_request(std::string_view text) {
 
 /// Whether a first line may tell what such a value is.
 bool may_tell(std::string_view subject, const RequestWords& request) {
-  // Of a state the line has the name: "back-end InitWait".
+  // Of a state the line has the name: "backend to InitWait".
   if (request.path.ends_with("/state")) return true;
   const std::size_t arrow = request.value.find(kArrow);
   const std::string_view old = request.value.substr(0, arrow);
@@ -62,12 +62,12 @@ class Redacted {
   [[nodiscard]] bool tells() const noexcept { return tells_; }
   [[nodiscard]] std::string_view subject() const noexcept { return subject_; }
   [[nodiscard]] const std::string& rest() const noexcept { return rest_; }
-  /// "dom5: 3 nodes under /tool"
+  /// "dom5: update 3 nodes under /tool"
   [[nodiscard]] std::string short_subject(std::string_view domain) const {
     MessageParts parts;
     parts.changes = changes_;
     const bool is_number = domain.find_first_not_of("0123456789") == std::string_view::npos;
-    return (is_number ? "dom" : "") + std::string(domain) + ": " + groups_of(parts);
+    return (is_number ? "dom" : "") + std::string(domain) + ": update " + groups_of(parts);
   }
 
  private:
@@ -105,9 +105,9 @@ std::string redacted_message(std::string_view message, const Redaction& redactio
   const Redacted told(branch.empty() ? message : branch, redaction);
   std::string subject(own.subject());
   if (told.tells()) {
-    // "merge transaction 7: web1 write data/key 3→4"
-    const bool in_transaction =
-        subject.starts_with("merge transaction ") || subject.starts_with("conflict transaction ");
+    // "merge transaction 7: web1 (dom1): write data/key 3→4"
+    const bool in_transaction = subject.starts_with("merge transaction ") ||
+                                subject.starts_with("conflict in transaction ");
     subject.resize(in_transaction ? std::min(subject.find(": ") + 2, subject.size()) : 0);
     subject += told.short_subject(text_trailer(message, "Domain"));
   }

@@ -13,7 +13,7 @@ namespace vxs::store {
 /// What stands in a value's place, in blobs of mode 100755 as no value escaped does.
 inline constexpr std::string_view kRedacted = protocol::kMask;
 /// The same where the guest that wrote it is beyond its share of history (guest_share.hh).
-inline constexpr std::string_view kLeftOut = "<left out>";
+inline constexpr std::string_view kLeftOut = "<omitted>";
 
 /// Escapes a complete value for a blob of mode 100755. The result contains no '<', so a marker that
 /// a guest wrote cannot be mistaken for one that the history added.

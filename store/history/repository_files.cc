@@ -22,19 +22,20 @@ constexpr std::string_view kConfig =
     "\tlayout = 1\n";
 
 std::string readme(const HistoryOptions& options) {
-  return "The history of the Xenstore of host " + options.host + ", written by vxenstored " +
-         options.version +
+  return "Xenstore history of host " + options.host + ", written by vxenstored " + options.version +
          ".\n\n"
-         "Every change of the tree is a commit of the branch main; a transaction that ran beside\n"
-         "another is a branch; one that failed is a commit under refs/conflicts. A node without\n"
-         "children is a file (its value and one newline), one with children a directory with\n"
-         ".value and .meta (creation, permissions). Children of large directories lie in buckets\n"
-         "(~12xx/1234). Values are what guests wrote: do not show them raw on a terminal.\n\n"
+         "Every change is a commit on the branch main. A transaction that ran concurrently with\n"
+         "other changes is a merge; a failed transaction is a commit under refs/conflicts. The\n"
+         "branches rollup/1m and rollup/1h keep older history at one commit per minute or hour.\n\n"
+         "A leaf node is a file that contains its value and one newline. A node with children is\n"
+         "a directory with the files .value and .meta (creation order and permissions). Large\n"
+         "directories are split into buckets (~12xx/1234). Values are untrusted guest data: do\n"
+         "not print them unescaped on a terminal.\n\n"
          "    git log --oneline --graph main\n"
          "    git log --full-history -p -- PATH\n"
          "    git for-each-ref refs/conflicts\n\n"
-         "docs/git-layout.md of vxenstored explains everything; the tool vxs knows it all.\n"
-         "Only vxenstored writes here: clone it to do anything else.\n";
+         "Use vxs(1) to query the history. The vxenstored documentation describes the format.\n"
+         "Only vxenstored may write to this repository; make any other changes in a clone.\n";
 }
 
 std::string flat_name(std::string name) {
@@ -158,20 +159,19 @@ HistoryResult<void> RepositoryFiles::clean_up() {
     return !has(".pack") || !has(".idx");
   };
   const auto is_lock = [](const std::string& name) {
-    return name == "main.lock" || name == "minutes.lock" || name == "hours.lock" ||
-           name == "packed-refs.lock";
+    return name == "main.lock" || name == "packed-refs.lock";
   };
   const auto any = [](const std::string&) { return true; };
   if (const auto done = remove_in("/vxenstored/tmp/", any); !done) return done;
   // While a new history takes its place, a pack may have come in part: see finish_rewrite().
-  const bool is_moving = env_.exists(path_ + "/vxenstored/rewritten");
+  const bool is_moving = env_.exists(path_ + "/vxenstored/rewrite-state");
   if (const auto done = is_moving ? HistoryResult<void>{} : remove_in("/objects/pack/", is_half);
       !done) {
     return done;
   }
   if (const auto done = remove_in("/refs/heads/", is_lock); !done) return done;
   const auto is_any_lock = [](const std::string& name) { return name.ends_with(".lock"); };
-  for (const std::string directory : {"/refs/epochs/", "/refs/pinned/"}) {
+  for (const std::string directory : {"/refs/heads/rollup/", "/refs/epochs/", "/refs/pinned/"}) {
     if (!env_.exists(path_ + directory)) continue;
     if (const auto done = remove_in(directory, is_any_lock); !done) return done;
   }

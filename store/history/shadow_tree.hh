@@ -40,7 +40,7 @@ class ShadowTree {
   explicit ShadowTree(ObjectStore& objects, const ShadowTree* twin = nullptr);
   /// Outlives this object and its twins' users; nullptr: nothing is hidden. A twin has its twin's.
   void redact(const Redaction* redaction) noexcept { redaction_ = redaction; }
-  /// Until it is told otherwise, `<left out>` is stored for every value that is not empty.
+  /// Until it is told otherwise, `<omitted>` is stored for every value that is not empty.
   void leave_values_out(bool yes) noexcept { leaves_values_out_ = yes; }
 
   /// A tree with "/" (n0) and the special nodes with the permissions of C7 and C8.

@@ -10,7 +10,7 @@ namespace {
 
 /// Each line stands on those before it, and goes before they do. Then come main, which stands on
 /// all of them, and pins, on which nothing stands.
-constexpr std::array<std::string_view, 3> kLinesBelow{"hours ", "minutes ", kEpoch};
+constexpr std::array<std::string_view, 3> kLinesBelow{kHourRollup, kMinuteRollup, kEpoch};
 
 std::size_t rank_of(std::string_view stretch) noexcept {
   const auto line = std::ranges::find_if(

@@ -14,7 +14,7 @@ namespace vxs::store {
 /// command reads it. Errors: kIo.
 class StretchTimes {
  public:
-  static constexpr std::string_view kFile = "stretches";
+  static constexpr std::string_view kFile = "pack-groups";
 
   explicit StretchTimes(RepositoryFiles& files) : files_(files) {}
 

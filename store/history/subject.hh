@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -18,14 +19,33 @@ inline constexpr std::string_view kEllipsis = "…";
 /// "dom5"
 [[nodiscard]] std::string domain_name(DomId domid);
 
+/// Returns "web2 (dom3)", or "dom3" if `name` (a result of vm_name()) is empty.
+[[nodiscard]] std::string vm_label(std::string_view name, DomId domid);
+/// As above, with the name that the VM has in this commit. Domain 0 is always "dom0".
+[[nodiscard]] std::string vm_label(const MessageParts& parts, DomId domid);
+
+/// Returns "1 node" or "2 nodes".
+[[nodiscard]] std::string count_text(std::uint64_t count, std::string_view noun);
+/// Returns "#1235..#1250".
+[[nodiscard]] std::string seq_range(Seq first, Seq last);
+
 /// The author of a change, escaped: the client's command, or the script that called xenstore-write;
 /// the name of a guest; "dom0" where that is all that is known; "daemon".
 [[nodiscard]] std::string actor_of(const MessageParts& parts);
 
-/// "xl adds vif 0 to web2 (dom3)", "web2's vif 0: back-end InitWait", "xl write /tool/x 1→2".
+/// Returns the subject of a single record in the form "ACTOR: VERB OBJECT", for example
+/// "xl: add vif0 to web2 (dom3)" or "xl: write /tool/x 1→2". Merges and failed transactions have
+/// the prefix "merge transaction 7: " or "conflict in transaction 7: ".
 [[nodiscard]] std::string make_subject(const MessageParts& parts);
 
-/// "12 nodes of web2 (dom3), 4 under /vm": the largest groups.
-[[nodiscard]] std::string groups_of(const MessageParts& parts);
+/// Returns "dom5: squash 16 commits (#1235..#1250), 3 nodes under /tool". `first` describes the
+/// first record but holds the changes of all of them.
+[[nodiscard]] std::string squashed_subject(std::string_view actor, std::size_t count, Seq last,
+                                           const MessageParts& first);
+
+/// Counts the changed nodes by location: "2 nodes of vif0 backend on web2 (dom3)", or the largest
+/// groups, as in "12 nodes of web2 (dom3), 4 under /vm". With `follows_actor`, a VM that changed
+/// only its own nodes is not named again.
+[[nodiscard]] std::string groups_of(const MessageParts& parts, bool follows_actor = false);
 
 }  // namespace vxs::store

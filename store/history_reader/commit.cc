@@ -96,8 +96,8 @@ std::string_view HistoryCommit::trailer(std::string_view key) const {
 }
 
 std::optional<HistoryFold> HistoryCommit::fold_range() const {
-  if (const auto fold = parse_fold(trailer("Folded"))) return fold;
-  return parse_fold(trailer("Summary"), true);
+  if (const auto fold = parse_fold(trailer("Squashed"))) return fold;
+  return parse_fold(trailer("Aggregated"), true);
 }
 
 std::optional<std::uint64_t> HistoryCommit::number(std::string_view key) const {
@@ -131,12 +131,12 @@ ReadResult<CommitHead> parse_commit_head(const ObjectId& id, std::string_view by
   head.seq = newest_seq_trailer(message);
   head.first_seq = first_seq_trailer(message, head.seq);
   head.after = head.seq != 0 && number_trailer(message, "Seq") == 0;
-  head.folded = !text_trailer(message, "Folded").empty();
+  head.folded = !text_trailer(message, "Squashed").empty();
   head.gap = parse_fold(text_trailer(message, "Gap"));
   if (head.after) {
     head.epoch = number_trailer(message, kPreviousEpoch);
     head.split = is_seam(message) || !text_trailer(message, "Split").empty();
-    head.summary = parse_fold(text_trailer(message, "Summary"), true);
+    head.summary = parse_fold(text_trailer(message, "Aggregated"), true);
   }
   return head;
 }

@@ -14,8 +14,8 @@
 
 namespace vxs::store::reader {
 
-/// The Seqs a folded commit (`Folded:`) or a summary (`Summary:`) covers; not every number between
-/// them needs to be in it.
+/// The Seqs a folded commit (`Squashed:`) or a summary (`Aggregated:`) covers; not every number
+/// between them needs to be in it.
 struct HistoryFold {
   Seq first = 0, last = 0;
   bool is_summary = false;  ///< those between that are not in it may have commits of their own
@@ -39,7 +39,7 @@ struct HistoryCommit {
   /// that commit's.
   std::optional<HistoryFold> fold;
 
-  /// `Folded:` of a folded commit, `Summary:` of a summary.
+  /// `Squashed:` of a folded commit, `Aggregated:` of a summary.
   [[nodiscard]] std::optional<HistoryFold> fold_range() const;
   [[nodiscard]] bool is_merge() const noexcept { return parents.size() > 1; }
   /// `Seq:`, 0 for a commit without.

@@ -48,12 +48,12 @@ HistoryCommit parse_record(const HistoryCommit& folded, const HistoryFold& fold,
 
 /// As the writer would have said it of a commit of its own, but for names of VMs.
 std::string subject_of(const HistoryCommit& record) {
-  if (const std::string_view life = record.trailer("Life"); !life.empty()) {
-    return "dom" + std::string(record.trailer("Domain")) + ' ' + std::string(life);
+  if (const std::string_view life = record.trailer("Domain-Event"); !life.empty()) {
+    return "dom" + std::string(record.trailer("Domain")) + ": " + std::string(life);
   }
   const Retold retold(record);
   if (retold.parts().changes.empty() && !retold.complete()) {  // the rest of a summary
-    return actor_of(retold.parts()) + ' ' + std::string(record.trailer("Request"));
+    return actor_of(retold.parts()) + ": " + std::string(record.trailer("Request"));
   }
   const std::string times = retold.times() > 1 ? " ×" + std::to_string(retold.times()) : "";
   return make_subject(retold.parts()) + times + (retold.complete() ? "" : " and more");
@@ -68,7 +68,8 @@ std::vector<HistoryCommit> unfold(const HistoryCommit& commit) {
   for (const auto& [key, value] : commit.trailers) {
     if (key == "Record") {
       records.push_back(parse_record(commit, *range, value));
-    } else if ((key == "Request" || key == "Started-By" || key == "Life") && !records.empty()) {
+    } else if ((key == "Request" || key == "Started-By" || key == "Domain-Event") &&
+               !records.empty()) {
       records.back().trailers.emplace_back(key, value);
     }
   }

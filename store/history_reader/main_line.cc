@@ -17,7 +17,7 @@ namespace {
 /// The newest record after the head, none of which needed a commit: the daemon notes it beside its
 /// repository (a clone does not have that). 0: there is none.
 Seq noted_after(const Repository& repository, const ObjectId& head) {
-  std::ifstream file(repository.path() + "/vxenstored/noted");
+  std::ifstream file(repository.path() + "/vxenstored/last-seq");
   std::string commit;
   Seq seq = 0;
   return file >> commit >> seq && commit == head.hex() ? seq : 0;

@@ -31,7 +31,7 @@ ChangeKind kind_of(std::string_view op) noexcept {
 std::string summarize(const HistoryCommit& commit, const std::vector<CommitRequest>& requests) {
   if (!commit.trailer("Split").empty()) return "split";
   if (!commit.trailer("Gap").empty()) return "gap";
-  if (const std::string_view life = commit.trailer("Life"); !life.empty()) {
+  if (const std::string_view life = commit.trailer("Domain-Event"); !life.empty()) {
     return std::string(life.substr(0, life.find(' ')));
   }
   if (requests.empty()) return commit.trailer("Reason").empty() ? "" : "snapshot";

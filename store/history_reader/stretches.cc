@@ -47,8 +47,8 @@ double a_day(std::uint64_t bytes, std::int64_t seconds) {
   return seconds < kShortest ? 0 : static_cast<double>(bytes) * kDay / static_cast<double>(seconds);
 }
 
-/// Of the stretches "minutes 0" and "minutes 1234" the newer one is written anew from half of the
-/// other.
+/// Of the stretches "rollup/1m 0" and "rollup/1m 1234" the newer one is written anew from half of
+/// the other.
 LineSize measure_line(const std::map<std::string, std::uint64_t>& stretches, const Times& times,
                       const std::string& name, std::int64_t now) {
   LineSize line;
@@ -104,8 +104,8 @@ ReadResult<HistorySize> measure_history(const Repository& repository, std::int64
   const Times times = parse_stretch_times(
       read_text(path + "/vxenstored/" + std::string(StretchTimes::kFile)).value_or(""));
   HistorySize size{.changes = measure_changes(stretches, times),
-                   .minutes = measure_line(stretches, times, "minutes", now),
-                   .hours = measure_line(stretches, times, "hours", now)};
+                   .minutes = measure_line(stretches, times, std::string(kMinuteRollup), now),
+                   .hours = measure_line(stretches, times, std::string(kHourRollup), now)};
   if (!size.changes.since) {
     const auto end = end_of_oldest_epoch(repository);
     if (!end) return tl::make_unexpected(end.error());

@@ -131,7 +131,8 @@ std::vector<DomId> named_by(const HistoryCommit& commit, const Wanted& wanted) {
 
 /// True if the commit says that the VM was introduced with this incarnation.
 bool introduces(const HistoryCommit& commit, const Wanted& wanted) {
-  return commit.trailer("Life") == "introduced" && commit.number("Domain") == *wanted.domid &&
+  return commit.trailer("Domain-Event") == "introduced" &&
+         commit.number("Domain") == *wanted.domid &&
          commit.number("Incarnation") == *wanted.incarnation;
 }
 
@@ -169,7 +170,7 @@ class Finder {
           std::optional<DomId> domid;
           if (wanted_.name.empty()) {
             if (introduces(commit, wanted_)) domid = wanted_.domid;
-          } else if (!commit.trailer("Life").empty()) {
+          } else if (!commit.trailer("Domain-Event").empty()) {
             const auto about = static_cast<DomId>(commit.number("Domain").value_or(0));
             if (has_uuid(commit.tree, about)) domid = about;
           } else {

@@ -335,10 +335,10 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   const std::string told = vxs("log --domain 0 " + home(kBad, "/control"));
   EXPECT_EQ(std::count(told.begin(), told.end(), '\n'), by_dom0) << told;
   EXPECT_TRUE(eventually([&] {
-    return vxs("at now read " + home(kBad, '/' + newest)) == "<left out>\n";
+    return vxs("at now read " + home(kBad, '/' + newest)) == "<omitted>\n";
   })) << "what it did until then is made up for: "
       << newest;
-  EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<left out>\n");
+  EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");
   EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-beyond-share: dom2"));
   const std::string log = daemon().output();
   const std::size_t named = log.find("dom2 wrote more than its share");

@@ -113,7 +113,7 @@ class Room : public Abuse {
                 static_cast<long>(
                     std::chrono::duration_cast<milliseconds>(steady_clock::now() - began).count()));
     // An epoch may have ended (docs/git-layout.md), and the first minute may not.
-    const std::string single = " main --glob='refs/epochs/*' --not --branches='minute[s]'";
+    const std::string single = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
     const std::string log =
         run("git -C " + daemon().history_dir() + " log --author='^dom0 ' --format=%B" + single);
     int missing = 0;
@@ -124,7 +124,7 @@ class Room : public Abuse {
       }
     }
     EXPECT_EQ(missing, 0) << "of " << written_;
-    EXPECT_EQ(log.find("Folded:"), std::string::npos) << "dom0 did not make history lag";
+    EXPECT_EQ(log.find("Squashed:"), std::string::npos) << "dom0 did not make history lag";
     EXPECT_EQ(run("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" + single),
               "");
     EXPECT_EQ(rm(dom0(), kNumbered), kOk);

@@ -203,7 +203,7 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtTheVeryFirstStart_TheInitialTreeComesWith
   EXPECT_EQ(perms("/tool/xenstored"), zstrings({"n0"}));
   ASSERT_NO_FATAL_FAILURE(expect_history_follows());
   const std::string log = git(daemon_->history_dir(), "log --reverse --format=%s main").out;
-  EXPECT_EQ(log.substr(0, log.find('\n')), "daemon: initial tree") << log;
+  EXPECT_EQ(log.substr(0, log.find('\n')), "daemon: create initial tree") << log;
   // The start before it: else the next one does not know that there was one.
   const std::string starts = status_value(*client_, "start");
   restart();
@@ -318,7 +318,7 @@ TEST_P(HistoryFault, HistoryDiskFull_TheStoreGoesOnAndHistoryContinues) {
     EXPECT_EQ(write_next(), "");
     return status_value(*client_, "history") == "resting";
   })) << daemon_->output();
-  EXPECT_TRUE(said("history rests")) << daemon_->output();
+  EXPECT_TRUE(said("history suspended")) << daemon_->output();
   // More than fits beside what is there.
   for (int i = 0; i < 2500; ++i) ASSERT_EQ(write_next(), "");
   expect_acknowledged_is_there();

@@ -131,7 +131,7 @@ class FullDisk : public testing::TestWithParam<std::string> {
     }
     return times;
   }
-  static constexpr const char* kGoesOn = "history is being written again";
+  static constexpr const char* kGoesOn = "history resumed";
 
   support::TempDir place_;
   SmallMount mount_;
@@ -180,14 +180,14 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
   // Each gap tells why. The journal keeps records for a history that lags only for so long.
   const auto subjects =
       git(daemon_->history_dir(),
-          "log --format=%s main --glob=refs/epochs/* --not --branches=minute[s] " + head);
+          "log --format=%s main --glob=refs/epochs/* --not --branches=rollup/1[m] " + head);
   std::istringstream lines(subjects.out);
   int full = 0;
   for (std::string line; std::getline(lines, line);) {
     if (!line.starts_with("gap: ")) continue;
-    const bool is_full = line.ends_with(", the file system was nearly full");
+    const bool is_full = line.ends_with("): low disk space");
     full += is_full ? 1 : 0;
-    EXPECT_TRUE(is_full || line.ends_with(", the journal no longer has these records")) << line;
+    EXPECT_TRUE(is_full || line.ends_with("): records are no longer in the journal")) << line;
   }
   EXPECT_EQ(full, 1) << subjects.out;
   EXPECT_EQ(fsck(daemon_->history_dir()), "");
@@ -197,13 +197,13 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
   ASSERT_NE(log.find(kGoesOn), std::string::npos) << log;
   for (std::size_t end = log.find(kGoesOn); end != std::string::npos; end = log.find(kGoesOn)) {
     const std::string stop = log.substr(0, end);
-    const std::size_t rests = stop.find("history rests");
-    EXPECT_EQ(rests, stop.rfind("history rests")) << stop;
-    const bool fails = stop.find("history is not being written") != std::string::npos;
+    const std::size_t rests = stop.find("history suspended");
+    EXPECT_EQ(rests, stop.rfind("history suspended")) << stop;
+    const bool fails = stop.find("cannot write history") != std::string::npos;
     EXPECT_TRUE(rests != std::string::npos || fails) << stop;
     log.erase(0, end + std::string(kGoesOn).size());
   }
-  EXPECT_EQ(log.find("history rests"), std::string::npos) << log;
+  EXPECT_EQ(log.find("history suspended"), std::string::npos) << log;
 }
 
 INSTANTIATE_TEST_SUITE_P(Durability, FullDisk, testing::Values("process", "disk"),

@@ -121,7 +121,7 @@ TEST_F(KeptHistory, OfARecordThatKillsItTwiceThereIsAGapAndItGoesOn) {
   EXPECT_TRUE(says(client, "history-lag: 0\n")) << supervisor.output();
   EXPECT_TRUE(says(client, "history: ok\n")) << supervisor.output();
   EXPECT_EQ(deaths(supervisor), 2U) << supervisor.output();
-  const std::string gap = "in one commit only (writing them ended the daemon twice)";
+  const std::string gap = "as a single gap commit (writing these records crashed the daemon twice)";
   EXPECT_TRUE(eventually([&] { return supervisor.output().find(gap) != std::string::npos; }))
       << supervisor.output();
   EXPECT_EQ(client.call(support::kRead, zstrings({"/c"})).payload, "fine");
@@ -159,7 +159,7 @@ TEST_F(KeptHistory, KillsFromOutsideMakeNoGap) {
     ASSERT_EQ(deaths(supervisor), i + 1) << supervisor.output();
   }
   EXPECT_TRUE(says(client, "history-lag: 0\n"));
-  EXPECT_EQ(supervisor.output().find("in one commit only"), std::string::npos)
+  EXPECT_EQ(supervisor.output().find("as a single gap commit"), std::string::npos)
       << supervisor.output();
 }
 #endif

@@ -88,7 +88,7 @@ class Reboot : public testing::TestWithParam<Kind> {
         git(daemon_.history_dir(),
             "log --first-parent --reverse "
             "--format='%s|%(trailers:key=Boot,valueonly,separator=%x20)' main | "
-            "sed -E 's/ at Seq [0-9]+/ at Seq N/; s/^[^ ]+ create/create/'")
+            "sed -E 's/ at #[0-9]+/ at #N/; s/^[^ ]+ create/create/'")
             .out);
     std::vector<std::string> lines;
     for (std::string line; std::getline(text, line);) lines.push_back(line);
@@ -111,10 +111,10 @@ TEST_P(Reboot, Bug_HistorySaysThatTheBootBeforeEndedAndHasEachChangeOfTheNextOne
   EXPECT_FALSE(dump().contains("/a"));
   write("/b");
   catch_up();
-  EXPECT_EQ(log(), (std::vector<std::string>{
-                       "daemon: initial tree|boot-1", "create /a v|boot-1",
-                       "empty tree at Seq N: the state of an earlier boot ends here|boot-2",
-                       "daemon: initial tree|boot-2", "create /b v|boot-2"}));
+  EXPECT_EQ(log(),
+            (std::vector<std::string>{"daemon: create initial tree|boot-1", "create /a v|boot-1",
+                                      "reset: empty tree at #N: host rebooted|boot-2",
+                                      "daemon: create initial tree|boot-2", "create /b v|boot-2"}));
   EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").out.find("Gap:"), std::string::npos)
       << "nothing is missing";
   EXPECT_EQ(fsck(daemon_.history_dir()), "");
@@ -197,7 +197,8 @@ TEST_F(LostJournal, Bug_AStoreThatBeginsEmptyIsNoLossOfChangesToHistory) {
 // The next daemon spoke of 2^32 lost changes.
 TEST_F(LostJournal, Bug_AStateThatIsTheHistorysOwnIsCalledSoAlsoByTheNextDaemon) {
   const std::string log = log_after("keep", false);
-  EXPECT_NE(log.find(", 0 changes, journal and checkpoints were lost, the state is this history's"),
+  EXPECT_NE(log.find("gap: 0 changes missing ("), std::string::npos) << log;
+  EXPECT_NE(log.find("): journal and checkpoints were lost; state restored from the history"),
             std::string::npos)
       << log;
 }

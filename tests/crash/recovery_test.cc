@@ -248,7 +248,7 @@ TEST_P(Recovery, AfterLossOfHistory_TheJournalHasNotEverything_NewRootAndSaysWha
   EXPECT_EQ(difference(before, dump()), "");
   expect_it_goes_on(highest_generation(before));
   EXPECT_EQ(git(daemon_.history_dir(), "rev-list --max-parents=0 --count main").out, "1\n");
-  expect_said_since(mark, "history: Seq 1 to ");
+  expect_said_since(mark, "history: recorded #1..#");
 }
 
 TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAllEarlier) {
@@ -273,7 +273,7 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAl
   // Numbers were left out, no records lost: the commit says so.
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
   EXPECT_NE(log.find("Reason: journal and checkpoints were lost"), std::string::npos);
-  EXPECT_NE(log.find("Changes: 0\n"), std::string::npos);
+  EXPECT_NE(log.find("Missing-Changes: 0\n"), std::string::npos);
   // And once more from what it has now.
   const auto again = dump();
   daemon_.restart();
@@ -319,7 +319,7 @@ TEST_P(Recovery, Bug_AStoreThatWasKeptWithoutHistoryIsNotReplacedByAnOlderOne) {
   }
   expect_still_on_main(head);
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
-  EXPECT_NE(log.find("Reason: history was off"), std::string::npos);
+  EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
   expect_it_goes_on(highest_generation(before));
   stop_cleanly();
   daemon_.restart();
@@ -346,7 +346,7 @@ TEST_P(Recovery, AHistoryOfAnotherTimeWithLowerNumbersGoesOnFromTheState) {
   EXPECT_EQ(difference(before, dump()), "");
   expect_it_goes_on(highest_generation(before));
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
-  EXPECT_NE(log.find("Reason: history was off"), std::string::npos);
+  EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
 }
 
 TEST_P(Recovery, AHistoryThatWasOffForAWhileHasWhatHappenedMeanwhile) {

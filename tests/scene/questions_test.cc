@@ -54,7 +54,7 @@ TEST(Questions, WhyDidTheTransactionOfXenopsdFail) {
   const std::string out = ask({"conflicts"});
   EXPECT_THAT(out, HasSubstr("xenopsd"));
   EXPECT_THAT(out, HasSubstr("READ /tool/pool/master was no longer true"));
-  EXPECT_THAT(out, HasSubstr("xl write /tool/pool/master host1→host2"));
+  EXPECT_THAT(out, HasSubstr("xl: write /tool/pool/master host1→host2"));
 }
 
 TEST(Questions, WhatDiffersBetweenAGoodAndABadStart) {
@@ -131,7 +131,7 @@ TEST(Questions, WhichNodesOutlivedTheirDomain) {
 
 TEST(Questions, WhoTookADirectoryFromItsGuest) {
   const std::string out = ask({"log", "--op", "perms", "-n", "1", "web2:data"});
-  EXPECT_THAT(out, HasSubstr("tidy perms /local/domain/3/data n0"));
+  EXPECT_THAT(out, HasSubstr("tidy: perms /local/domain/3/data n0"));
 }
 
 TEST(Questions, WhatDidOneCommandWrite) {
@@ -170,7 +170,7 @@ TEST(Questions, WhichCommitBrokeIt) {
   std::ifstream found(clone + "/found");
   std::string subject;
   std::getline(found, subject);
-  EXPECT_THAT(subject, HasSubstr("netadmin write"));
+  EXPECT_THAT(subject, HasSubstr("netadmin: write"));
 }
 
 }  // namespace

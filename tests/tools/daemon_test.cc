@@ -157,8 +157,7 @@ TEST_F(DaemonTest, PinsAMomentAndFindsItByItsName) {
   EXPECT_EQ(nlohmann::json::parse(pins.out)["name"], "before-upgrade") << pins.out << pins.err;
   EXPECT_THAT(vxs({"pins"}).out, HasSubstr("before-upgrade"));
 
-  EXPECT_THAT(vxs({"pin", "before-upgrade"}).err,
-              HasSubstr("there is a pin before-upgrade already"));
+  EXPECT_THAT(vxs({"pin", "before-upgrade"}).err, HasSubstr("pin 'before-upgrade' already exists"));
   EXPECT_EQ(vxs({"pin", "1234"}).exit_code, 2);
   EXPECT_EQ(vxs({"pin", "a/b"}).exit_code, 3);
   EXPECT_EQ(vxs({"pin", "--remove", "before-upgrade"}).exit_code, 0);

@@ -81,8 +81,8 @@ TEST_F(VxsFoldedTest, LogGivesOneObjectForEachSeq) {
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "/a"}).out)), (std::vector<Seq>{6, 4, 2, 1}));
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "--domain", "3"}).out)),
             (std::vector<Seq>{5, 4, 2}));
-  EXPECT_THAT(vxs({"log"}).out, HasSubstr("dom4 write /b 0→1\n"));
-  EXPECT_THAT(vxs({"log", "-p", "/b"}).out, HasSubstr("dom4 write /b 0→1\n    write /b 0→1\n"));
+  EXPECT_THAT(vxs({"log"}).out, HasSubstr("dom4: write /b 0→1\n"));
+  EXPECT_THAT(vxs({"log", "-p", "/b"}).out, HasSubstr("dom4: write /b 0→1\n    write /b 0→1\n"));
 }
 
 TEST_F(VxsFoldedTest, ShowFindsASeqWithinTheFold) {
@@ -92,7 +92,7 @@ TEST_F(VxsFoldedTest, ShowFindsASeqWithinTheFold) {
     EXPECT_EQ(seqs(objects(run.out)), std::vector<Seq>{std::stoul(seq)});
   }
   const test::Outcome run = vxs({"show", "3"});
-  EXPECT_THAT(run.out, HasSubstr("dom4 write /b 0→1"));
+  EXPECT_THAT(run.out, HasSubstr("dom4: write /b 0→1"));
   EXPECT_THAT(run.out, HasSubstr("one of Seq 2..5"));
   EXPECT_EQ(run.out.find("/a"), std::string::npos) << run.out;
 }
@@ -113,7 +113,7 @@ TEST_F(VxsFoldedTest, BlameAndConflictsNameTheSeqWithinTheFold) {
   EXPECT_EQ(blamed[0]["domid"], 4);
   EXPECT_EQ(blamed[0]["permissions_seq"], 1);
   EXPECT_EQ(objects(vxs({"--json", "blame", "/c/d"}).out)[0]["seq"], 5);
-  EXPECT_THAT(vxs({"conflicts"}).out, HasSubstr("made Seq 3: dom4 write /b 0→1"));
+  EXPECT_THAT(vxs({"conflicts"}).out, HasSubstr("made Seq 3: dom4: write /b 0→1"));
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
@@ -200,7 +200,7 @@ TEST_F(VxsFoldedTest, Bug_WhoIsNotKnownToHaveStoodInTheWayIsNotDom0) {
             "Conflicts-With: seq=2 domain=unknown request=READ path=/b\n\n");
   const std::string text = vxs({"conflicts"}).out;
   EXPECT_THAT(text, HasSubstr("READ /b was no longer true: it is not known who changed it"));
-  EXPECT_THAT(text, HasSubstr("a domain that is not known made Seq 2: dom3 write /a"));
+  EXPECT_THAT(text, HasSubstr("a domain that is not known made Seq 2: dom3: write /a"));
   EXPECT_THAT(vxs({"show", "8"}).out, HasSubstr("it is not known who changed it"));
   EXPECT_EQ(vxs({"conflicts", "--domain", "0"}).out, vxs({"conflicts", "--domain", "6"}).out)
       << "the one that dom0 is known to have caused";
@@ -236,24 +236,24 @@ TEST_F(VxsSummaryTest, EachNodeOfASummaryIsALineOfItsOwn) {
             (std::vector<Seq>{10, 9, 11, 8}));
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "/g"}).out)), (std::vector<Seq>{9, 8}));
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "/a"}).out)), (std::vector<Seq>{11, 6, 4, 2, 1}));
-  EXPECT_THAT(vxs({"log", "/h"}).out, HasSubstr("dom7 create /h <left out> 1 bytes "));
+  EXPECT_THAT(vxs({"log", "/h"}).out, HasSubstr("dom7: create /h <omitted> 1 bytes "));
 }
 
 TEST_F(VxsSummaryTest, ShowAtBlameAndDiffFindWhatItTells) {
   const std::string shown = vxs({"show", "9"}).out;
   EXPECT_THAT(shown, HasSubstr("the last of what dom7 did to a node within Seq 9..10"));
-  EXPECT_THAT(shown, HasSubstr("dom7 write /g <left out> 6 bytes "));
-  EXPECT_THAT(vxs({"show", "11"}).out, HasSubstr("dom0 write /a 3→4"));
-  EXPECT_EQ(vxs({"at", "11", "read", "/h"}).out, "<left out>\n");
+  EXPECT_THAT(shown, HasSubstr("dom7: write /g <omitted> 6 bytes "));
+  EXPECT_THAT(vxs({"show", "11"}).out, HasSubstr("dom0: write /a 3→4"));
+  EXPECT_EQ(vxs({"at", "11", "read", "/h"}).out, "<omitted>\n");
   EXPECT_EQ(vxs({"at", "8", "read", "/g"}).out, "was known\n");
   const auto blamed = objects(vxs({"--json", "blame", "/g"}).out);
   ASSERT_EQ(blamed.size(), 1U);
-  EXPECT_EQ(blamed[0]["value"], "<left out>");
+  EXPECT_EQ(blamed[0]["value"], "<omitted>");
   EXPECT_EQ(blamed[0]["seq"], 9);
   EXPECT_EQ(blamed[0]["domid"], 7);
   const std::string diff = vxs({"diff", "8", "11"}).out;
   EXPECT_THAT(diff, HasSubstr("/h"));
-  EXPECT_THAT(diff, HasSubstr("<left out>"));
+  EXPECT_THAT(diff, HasSubstr("<omitted>"));
   EXPECT_EQ(vxs({"conflicts"}).exit_code, 0);
   const test::Outcome fsck = vxs({"fsck"});
   EXPECT_EQ(fsck.exit_code, 0) << fsck.out;

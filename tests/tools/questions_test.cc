@@ -49,9 +49,9 @@ TEST_F(QuestionsTest, AreAnsweredInATenthOfASecond) {
   const std::string middle = std::to_string(write_busy_history(repository, wanted) / 2);
   ask({"log", "-n", "20"}, "data/key");
   ask({"log", "/tool/seldom"}, "create /tool/seldom 1");
-  ask({"log", "early:"}, "dom0 creates early (dom2)");
-  ask({"log", "first:device"}, "front-end Connected");
-  ask({"log", "--domain", "early"}, "front-end Connected");
+  ask({"log", "early:"}, "dom0: create early (dom2)");
+  ask({"log", "first:device"}, "frontend to Connected");
+  ask({"log", "--domain", "early"}, "frontend to Connected");
   ask({"log", "--by", "first", "-n", "20"}, "key");
   ask({"log", "--value", "xenbr3", "-n", "1", "/local/domain/0/backend/vif/*/0/bridge"}, "vm");
   ask({"log", "--value", "br7"}, "xenbr7");

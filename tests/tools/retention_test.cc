@@ -75,7 +75,7 @@ TEST_F(VxsRetentionTest, SaysSinceWhenEachPartIsThereAndHowLongItWillBe) {
 
 TEST_F(VxsRetentionTest, EstimatesAgeWhenPackGroupTimesAreMissing) {
   write(200);
-  std::filesystem::remove(repository + "/vxenstored/stretches");
+  std::filesystem::remove(repository + "/vxenstored/pack-groups");
   reopen();
   const json all = told();
   const std::string end = git_ok(repository,

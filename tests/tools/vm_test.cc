@@ -182,7 +182,7 @@ TEST_F(VxsVmTest, WhyFindsAVmThatBeganWithinAFold) {
   scenario.write("/local/domain/3/device/vif/0/state", "1", kToolstack);
   scenario.write("/a", "2", kToolstack);
   flush();
-  ASSERT_THAT(log("-1 --format=%B"), HasSubstr("Folded: "));
+  ASSERT_THAT(log("-1 --format=%B"), HasSubstr("Squashed: "));
   EXPECT_THAT(vxs({"why", "folded"}).out, HasSubstr("folded = dom3")) << vxs({"why", "folded"}).err;
 }
 

@@ -50,7 +50,7 @@ EntryWords entry_words(const reader::HistoryCommit& commit, reader::VmLabels& la
     return labels.of(commit, domid);
   };
   const auto domid = reader::domain_of(commit);
-  if (const std::string_view life = commit.trailer("Life"); !life.empty() && domid) {
+  if (const std::string_view life = commit.trailer("Domain-Event"); !life.empty() && domid) {
     return {.who = "", .vm = label(*domid), .what = std::string(life)};
   }
   const reader::Retold retold(commit);

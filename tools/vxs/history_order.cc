@@ -36,8 +36,8 @@ tl::expected<void, std::string> order_of_daemon(
   const auto number = ask(location, words);
   if (!number) return tl::make_unexpected(number.error());
   std::string answer = *number;
-  for (auto heard = Clock::now(); !answer.starts_with("refused ");) {
-    const auto next = ask(location, {*number});
+  for (auto heard = Clock::now(); !answer.starts_with("error ");) {
+    const auto next = ask(location, {"status", *number});
     if (!next) return tl::make_unexpected(next.error());
     answer = *next;
     if (answer == "done") return {};

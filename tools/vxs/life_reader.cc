@@ -197,7 +197,7 @@ class Reader {
     bool found = false;
     (void)reader::walk_line(repository_, newest_, {.wants = {is_life}},
                             [&](const auto&, const std::string& bytes) {
-                              found = bytes.find("\nLife: ") != std::string::npos;
+                              found = bytes.find("\nDomain-Event: ") != std::string::npos;
                               return !found;
                             });
     return found;
@@ -218,7 +218,7 @@ class Reader {
   }
 
   Place take(const HistoryCommit& commit) {
-    const std::string_view life = commit.trailer("Life");
+    const std::string_view life = commit.trailer("Domain-Event");
     if (!life.empty()) {
       if (reader::domain_of(commit) != domid_) return Place::kWithin;
       if (life == "released" && has_introduction_) return Place::kBefore;
@@ -280,7 +280,7 @@ class Reader {
     for (const HistoryCommit& commit : commits_) {
       const Mark mark = mark_of(commit, starters_);
       life.until_us = std::max(life.until_us, mark.time_us);
-      if (const auto event = commit.trailer("Life"); !event.empty()) {
+      if (const auto event = commit.trailer("Domain-Event"); !event.empty()) {
         note_life(life, commit, event, mark);
       } else if (const auto done = add_changes(life, commit, mark); !done) {
         return tl::make_unexpected(done.error());

@@ -63,7 +63,7 @@ bool LogMatch::is_by(const reader::HistoryCommit& commit) const {
 reader::ReadResult<bool> LogMatch::is_about(const reader::HistoryCommit& commit) const {
   if (!about_) return true;
   const DomId domid = about_->domid;
-  if (!commit.trailer("Life").empty()) return reader::domain_of(commit) == domid;
+  if (!commit.trailer("Domain-Event").empty()) return reader::domain_of(commit) == domid;
   const reader::CommitRequests said = reader::requests_of(commit);
   bool found = std::ranges::any_of(
       said.requests, [&](const auto& request) { return concerns(request.path, domid); });

@@ -130,7 +130,7 @@ class Report {
     Json requests = Json::array();
     for (const auto& [key, value] : commit.trailers) {
       if (key == "Request") requests.push_back(without_value(value));
-      if (key == "Life" || key == "Conflicts-With") requests.push_back(key + ": " + value);
+      if (key == "Domain-Event" || key == "Conflicts-With") requests.push_back(key + ": " + value);
     }
     const std::string who = who_did(commit, labels);
     if (context_.json()) {

@@ -78,10 +78,10 @@ void write_header(Output& out, const reader::LogEntry& entry) {
   if (commit.fold) {
     const std::string range = fmt::format("{}..{}", commit.fold->first, commit.fold->last);
     if (commit.fold->is_summary) {
-      field("Summary", "the last of what dom" + std::string(commit.trailer("Domain")) +
-                           " did to a node within Seq " + range);
+      field("Aggregated", "the last of what dom" + std::string(commit.trailer("Domain")) +
+                              " did to a node within Seq " + range);
     } else {
-      field("Folded", "one of Seq " + range + ", which share this commit");
+      field("Squashed", "one of Seq " + range + ", which share this commit");
     }
   }
   field("Time", reader::format_local_time(commit.time_us));

@@ -150,7 +150,7 @@ class Top {
     const reader::CommitRequests said = reader::requests_of(commit);
     const DomId domid = reader::domain_of(commit).value_or(0);
     if (said.summary == "gap" || said.summary == "snapshot") guests_.clear();
-    if (!commit.trailer("Life").empty()) guests_.erase(domid);
+    if (!commit.trailer("Domain-Event").empty()) guests_.erase(domid);
     if (said.requests.empty()) return;
     const std::string writer = writer_of(commit);
     // A summary may tell of an earlier life.

@@ -27,7 +27,7 @@ std::string step_of(const store::XenPath& path, std::string_view value) {
 }  // namespace
 
 void UsualTimes::note(std::string_view commit, std::int64_t time_us) {
-  if (commit.find("\nFolded: ") != std::string_view::npos) return;  // its records have own times
+  if (commit.find("\nSquashed: ") != std::string_view::npos) return;  // its records have own times
   for (const std::string_view key : {"/state ", "/hotplug-status "}) {
     for (std::size_t at = commit.find(key); at != std::string_view::npos;
          at = commit.find(key, at + 1)) {

@@ -44,12 +44,12 @@ class BootsTest : public ::testing::Test {
 
   // As a history leaves it that was killed while names of a guest waited.
   void lose_summary() {
-    std::ofstream(repository_ + "/vxenstored/beyond-share") << "summary-missing\n";
+    std::ofstream(repository_ + "/vxenstored/over-quota") << "aggregate-pending\n";
     lost_summary_ = true;
   }
   [[nodiscard]] bool lacks_summary() const {
-    const std::string text = support::contents(repository_ + "/vxenstored/beyond-share");
-    return text.find("summary-missing") != std::string::npos;
+    const std::string text = support::contents(repository_ + "/vxenstored/over-quota");
+    return text.find("aggregate-pending") != std::string::npos;
   }
 
   // `orderly`: it is told to stop as soon as it has begun.
@@ -100,13 +100,13 @@ TEST_F(BootsTest, Bug_HistoryFindsEachOfThemAlsoWhereNoneOfTheirDaemonsLivedToSe
   boot("four", "/a");
   let_history_follow();
   EXPECT_EQ(git_ok(repository_, "log --reverse --format='%s|%(trailers:key=Boot,valueonly)' main"),
-            "dom0 create /a v|one\n\n"
-            "empty tree at Seq 3: the state of an earlier boot ends here|two\n\n"
-            "dom0 create /a v|two\n\n"
-            "empty tree at Seq 5: the state of an earlier boot ends here|three\n\n"
-            "dom0 create /b v|three\n\n"
-            "empty tree at Seq 7: the state of an earlier boot ends here|four\n\n"
-            "dom0 create /a v|four\n\n");
+            "dom0: create /a v|one\n\n"
+            "reset: empty tree at #3: host rebooted|two\n\n"
+            "dom0: create /a v|two\n\n"
+            "reset: empty tree at #5: host rebooted|three\n\n"
+            "dom0: create /b v|three\n\n"
+            "reset: empty tree at #7: host rebooted|four\n\n"
+            "dom0: create /a v|four\n\n");
   EXPECT_EQ(git_ok(repository_, "ls-tree --name-only main~2"), ".meta\n.special\nb\n");
   EXPECT_EQ(complaints(repository_), "");
 }
@@ -122,7 +122,7 @@ TEST_F(BootsTest, ABeginningWithoutAnyRecordIsKeptUntilHistoryHasIt) {
   EXPECT_EQ(journal_->last_seq(), 1002U);
   let_history_follow();
   EXPECT_EQ(git_ok(repository_, "log --reverse --format=%s main"),
-            "empty tree at Seq 1001: what was before it is lost\ndom0 create /a v\n");
+            "reset: empty tree at #1001: earlier history is unavailable\ndom0: create /a v\n");
 }
 
 // No record comes that would publish it.

@@ -325,7 +325,7 @@ TEST_F(HistoryThreadTest, AnAbandonedThreadEndsWithoutCatchingUpAndTheNextOneDoe
   thread->stop(100'000, [] {});
 }
 
-// Each time the repository could be opened again, "history is being written again" was said, and
+// Each time the repository could be opened again, "history resumed" was said, and
 // every two seconds taken back.
 TEST_F(HistoryThreadTest, Bug_AFullDiskIsSaidOnceAndItsEndWhenSomethingWasWritten) {
   commit(5);
@@ -350,8 +350,8 @@ TEST_F(HistoryThreadTest, Bug_AFullDiskIsSaidOnceAndItsEndWhenSomethingWasWritte
   EXPECT_FALSE(thread->failing());
   thread.reset();
   ASSERT_EQ(said_.size(), 2U);
-  EXPECT_TRUE(said_[0].starts_with("error: history is not being written"));
-  EXPECT_EQ(said_[1], "info: history is being written again");
+  EXPECT_TRUE(said_[0].starts_with("error: cannot write history"));
+  EXPECT_EQ(said_[1], "info: history resumed");
 }
 
 // Others need the disk too: history leaves them room, and the journal is not to keep for it what
@@ -388,8 +388,8 @@ TEST_F(HistoryThreadTest, BelowTheFloorItRestsAndGoesOnByItselfWithTwiceAsMuch) 
   thread.reset();
   ASSERT_EQ(said_.size(), 4U);
   for (const std::size_t rest : {0U, 2U}) {
-    EXPECT_TRUE(said_[rest].starts_with("error: history rests")) << said_[rest];
-    EXPECT_EQ(said_[rest + 1], "info: history is being written again");
+    EXPECT_TRUE(said_[rest].starts_with("error: history suspended")) << said_[rest];
+    EXPECT_EQ(said_[rest + 1], "info: history resumed");
   }
 }
 

@@ -32,17 +32,17 @@ TEST(Lives, GitSaysThatAGuestCrashedAndWhenItWasReleased) {
                              ".special/domains/~0xx/5")
         .text;
   };
-  EXPECT_TRUE(eventually([&] { return log() == "dom5 introduced\n"; })) << log();
+  EXPECT_TRUE(eventually([&] { return log() == "dom5: introduced\n"; })) << log();
   daemon.restart();  // the same life goes on
   machine.shutdown(5, support::kCrash);
-  EXPECT_TRUE(eventually([&] { return log() == "dom5 introduced\ndom5 shutdown crash\n"; }))
+  EXPECT_TRUE(eventually([&] { return log() == "dom5: introduced\ndom5: shutdown crash\n"; }))
       << log();
   const auto file = history_test::git_ok(daemon.history_dir(), "show main:.special/domains/~0xx/5");
   EXPECT_NE(file.find("\nuuid 01010101-0101-0101-0101-010101010101\nintroduced 20"),
             std::string::npos)
       << file;
   machine.destroy(5);
-  EXPECT_TRUE(eventually([&] { return log().ends_with("\ndom5 released\n"); })) << log();
+  EXPECT_TRUE(eventually([&] { return log().ends_with("\ndom5: released\n"); })) << log();
 }
 
 }  // namespace

@@ -93,7 +93,7 @@ TEST(Stop, TakesASecondAtMostBesideAFloodAndTheNextStartGoesOn) {
     return client.call(support::kControl, zstrings({"vxs-status"}))
                .payload.find("\nhistory-lag: 0\n") != std::string::npos;
   })) << daemon.output();
-  EXPECT_EQ(daemon.output().find("are in one commit only"), std::string::npos) << daemon.output();
+  EXPECT_EQ(daemon.output().find("as a single gap commit"), std::string::npos) << daemon.output();
 }
 
 // Epochs end and go, packs are joined, and each sync of the disk takes up to nine tenths of a

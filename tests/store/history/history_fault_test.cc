@@ -234,7 +234,7 @@ TEST_F(HistoryFixture, Bug_AStartNeedNotOpenALargeHistoryToKnowItsNewestSeq) {
   EXPECT_EQ(store::newest_history_seq(*env, repository), scenario.last_seq());
   std::filesystem::rename(packs + ".away", packs);
   // The daemon died before it could note it.
-  std::filesystem::remove(repository + "/vxenstored/noted");
+  std::filesystem::remove(repository + "/vxenstored/last-seq");
   EXPECT_EQ(store::newest_history_seq(*env, repository), scenario.last_seq());
 }
 

@@ -110,7 +110,7 @@ TEST_F(HistoryFoldTest, AFloodIsFoldedWhileTheCommitsOfAnotherDomainStaySingle) 
     const auto commit = reader::read_commit(opened, *reader::find_seq(opened, seq));
     ASSERT_TRUE(commit);
     EXPECT_FALSE(commit->fold_range()) << seq;
-    EXPECT_TRUE(commit->subject.starts_with("dom6 write ")) << commit->subject;
+    EXPECT_TRUE(commit->subject.starts_with("dom6: write ")) << commit->subject;
   }
   expect_every_seq();
   EXPECT_EQ(complaints(repository), "");
@@ -203,7 +203,7 @@ TEST_F(HistoryFoldTest, ARecordThatAnotherOneUndidIsFoundToo) {
   EXPECT_EQ(seqs({"/a", {}, 0, {}}), (std::set<Seq>{3, 5}));
   expect_every_seq();
   EXPECT_EQ(git_ok(repository, "log -1 --format=%s main"),
-            "several domains: 3 commits folded, Seq 3..5, 2 nodes: /a, /b\n");
+            "multiple domains: squash 3 commits (#3..#5), 2 nodes: /a, /b\n");
 }
 
 TEST_F(HistoryFoldTest, ATransactionBasedOnAFoldedSeqSaysWhereItReallyBegan) {

@@ -260,7 +260,7 @@ TEST_F(HistoryIndexTest, GoesWithTheEpochsThatGo) {
   expect_good_files();
   expect_the_same_answers();
   // Each epoch ends one, and so does each minute on which main goes on.
-  const auto line = lines(git_ok(repository, "rev-list --first-parent minutes"));
+  const auto line = lines(git_ok(repository, "rev-list --first-parent rollup/1m"));
   EXPECT_LE(files().size(), 2 * epochs().size() + line.size() + 1);
   for (const std::string& epoch : epochs()) {
     EXPECT_TRUE(std::filesystem::exists(folder() + '/' +

@@ -78,7 +78,7 @@ class HistoryPinsTest : public HistoryFixture {
   void pin_mine() {
     go_on([&] {
       return refs("refs/epochs").size() > 1 &&
-             lines(git_ok(repository, "rev-list --first-parent main --not minutes")).size() > 11;
+             lines(git_ok(repository, "rev-list --first-parent main --not rollup/1m")).size() > 11;
     });
     ASSERT_TRUE(writer->pin("mine", id_of("main")));
   }
@@ -94,7 +94,7 @@ TEST_F(HistoryPinsTest, APinKeepsEachCommitOfItsTenMinutesWhenTheirEpochGoes) {
   EXPECT_EQ(told("refs/pinned/mine"), before);
   EXPECT_EQ(fsck_complaints(repository), "");
   const std::string root = git_ok(repository, "log --max-parents=0 --format=%s refs/pinned/mine");
-  EXPECT_TRUE(root.starts_with("snapshot: the whole tree at Seq ")) << root;
+  EXPECT_TRUE(root.starts_with("snapshot: full tree at #")) << root;
   // It needs nothing else, and nobody needs it.
   reopen();
   EXPECT_EQ(told("refs/pinned/mine"), before);
@@ -197,7 +197,7 @@ TEST_F(HistoryPinsTest, ACrashPinsItselfAndALoopOfThemPushesOutNobody) {
                 pins, [](const auto& pin) { return pin.starts_with("refs/pinned/crash-web1-"); }),
             3);
   EXPECT_EQ(log("-1 --format=%s refs/pinned/crash-web1-" + std::to_string(scenario.last_seq() - 2)),
-            "dom1 shutdown crash\n");
+            "web1 (dom1): shutdown crash\n");
 }
 
 TEST_F(HistoryPinsTest, PinsStayWithinTheirShareAndTheOldestCrashGoesFirst) {

@@ -153,12 +153,12 @@ TEST_F(HistoryRedactTest, Bug_WhatMinutesAndHoursBeginWithWentWithTheFirstEpoch)
   const auto is_there = [this](const std::string& ref) {
     return std::filesystem::exists(repository + '/' + ref);
   };
-  for (int i = 0; i < 50 && !is_there("refs/heads/hours"); ++i) go_on(10);
+  for (int i = 0; i < 50 && !is_there("refs/heads/rollup/1h"); ++i) go_on(10);
   const auto root = [this](const std::string& line) {
     return git_ok(repository, "rev-list --max-parents=0 " + line);
   };
-  ASSERT_EQ(root("main"), root("minutes"));
-  ASSERT_EQ(root("main"), root("hours"));
+  ASSERT_EQ(root("main"), root("rollup/1m"));
+  ASSERT_EQ(root("main"), root("rollup/1h"));
   ASSERT_TRUE(writer->redact_history("/local/domain/*/data/pw"));
   rewrite();
   reopen();
@@ -280,21 +280,22 @@ TEST(RedactedMessage, LeavesOutWhatIsHiddenAndNothingElse) {
                                    redaction, branch);
   };
   const std::string rest = "\n\nSeq: 7\nDomain: 5\n";
-  EXPECT_EQ(redacted("xl write /tool/x 3→\"a b\"", "Request: write /tool/x 3→\"a b\"\n"),
-            "dom5: 1 node under /tool/x" + rest + "Request: write /tool/x <redacted>\nBoot: b\n");
   EXPECT_EQ(
-      redacted("xl creates web2 (dom3)",
+      redacted("xl: write /tool/x 3→\"a b\"", "Request: write /tool/x 3→\"a b\"\n"),
+      "dom5: update 1 node under /tool/x" + rest + "Request: write /tool/x <redacted>\nBoot: b\n");
+  EXPECT_EQ(
+      redacted("xl: create web2 (dom3)",
                "Request: create+ /tool \"\"\nRequest: create /tool/x pass\nRequest: create /b 1\n"),
-      "xl creates web2 (dom3)" + rest +
+      "xl: create web2 (dom3)" + rest +
           "Request: create+ /tool \"\"\nRequest: create /tool/x <redacted>\nRequest: create /b "
           "1\nBoot: b\n");
-  EXPECT_EQ(
-      redacted("web1's vif0: back-end InitWait", "Request: write /local/domain/5/state 1→2\n"),
-      "dom5: 1 node under /local/domain/5/state" + rest +
-          "Request: write /local/domain/5/state <redacted>\nBoot: b\n");
-  EXPECT_EQ(redacted("merge transaction 7: web1 write /tool/x 3", "",
-                     "web1 write /tool/x 3\n\nSeq: 7\nRequest: create /tool/x 3\n"),
-            "merge transaction 7: dom5: 1 node under /tool/x" + rest + "Boot: b\n");
+  EXPECT_EQ(redacted("dom0: set vif0 backend to InitWait on web1 (dom5)",
+                     "Request: write /local/domain/5/state 1→2\n"),
+            "dom5: update 1 node under /local/domain/5/state" + rest +
+                "Request: write /local/domain/5/state <redacted>\nBoot: b\n");
+  EXPECT_EQ(redacted("merge transaction 7: web1 (dom5): write /tool/x 3", "",
+                     "web1 (dom5): write /tool/x 3\n\nSeq: 7\nRequest: create /tool/x 3\n"),
+            "merge transaction 7: dom5: update 1 node under /tool/x" + rest + "Boot: b\n");
   for (const std::string requests :
        {"Request: write /other 3\n", "Request: rm /tool/x\n", "Request: perms /tool/x n5\n",
         "Request: … and 12 more\n", "Request: create /tool/x \"\"\n", "Request:", "Request: \n"}) {

@@ -68,7 +68,7 @@ class HistoryShareTest : public HistoryFixture {
     TreeImage image = image_of(scenario.tree());
     for (auto& [path, text] : image) {
       if (!std::regex_search(path, std::regex(pattern)) || text.starts_with(" |")) continue;
-      text = "<left out>" + text.substr(text.find(" | "));
+      text = "<omitted>" + text.substr(text.find(" | "));
     }
     return image;
   }

@@ -55,7 +55,7 @@ TEST_F(HistoryShareTest, MakingUpForASummaryKeepsTheValuesThatHistoryHas) {
   publish();
   const std::string data = "cat-file blob main:local/domain/~0xx/5/data/";
   EXPECT_EQ(git_ok(repository, data + "old"), "as it was\n");
-  EXPECT_EQ(git_ok(repository, data + "new"), "<left out>\n");
+  EXPECT_EQ(git_ok(repository, data + "new"), "<omitted>\n");
 }
 
 TEST_F(HistoryShareTest, AGuestBeyondItsShareStaysSoOverAnotherWriterAndAReboot) {
@@ -81,7 +81,7 @@ TEST_F(HistoryShareTest, AnOrderlyEndLeavesNothingBehind) {
   EXPECT_FALSE(writer->lacks_summary());
   scenario.write("/local/domain/5/data/new", "by dom0", 0);
   flush();
-  EXPECT_EQ(subject(), "dom0 write /local/domain/5/data/new <left out>→\"by dom0\"\n");
+  EXPECT_EQ(subject(), "dom0: write /local/domain/5/data/new <omitted>→\"by dom0\"\n");
 }
 
 TEST_F(HistoryShareTest, VxsFindsWhatASummaryTells) {
@@ -109,7 +109,7 @@ TEST_F(HistoryShareTest, VxsFindsWhatASummaryTells) {
   };
   const auto listed = log_of("/local/domain/5/data/n120");
   ASSERT_FALSE(listed.empty());
-  EXPECT_TRUE(listed.back().starts_with("dom5 create data/n120 <left out> 1 bytes"))
+  EXPECT_TRUE(listed.back().starts_with("dom5: create data/n120 <omitted> 1 bytes"))
       << listed.back();
   const auto unlisted = log_of("/local/domain/5/data/n199");
   ASSERT_EQ(unlisted.size(), 1U);
@@ -119,7 +119,7 @@ TEST_F(HistoryShareTest, VxsFindsWhatASummaryTells) {
   EXPECT_EQ(*reader::find_seq(opened, last_listed), head);
   const auto single = reader::find_seq(opened, by_dom0);
   ASSERT_TRUE(single);
-  EXPECT_EQ(reader::read_commit(opened, *single)->subject, "dom0 write /tool/x 0→meanwhile");
+  EXPECT_EQ(reader::read_commit(opened, *single)->subject, "dom0: write /tool/x 0→meanwhile");
   const auto moment =
       reader::resolve_moment(opened, {reader::Moment::Kind::kSeq, by_dom0, 0, 0, ""});
   ASSERT_TRUE(moment);
@@ -128,7 +128,7 @@ TEST_F(HistoryShareTest, VxsFindsWhatASummaryTells) {
   const auto blamed = reader::blame(opened, head, "/local/domain/5/data/n120");
   ASSERT_TRUE(blamed);
   ASSERT_EQ(blamed->size(), 1U);
-  EXPECT_EQ(blamed->front().value, "<left out>");
+  EXPECT_EQ(blamed->front().value, "<omitted>");
   EXPECT_EQ(reader::domain_of(blamed->front().value_by.commit), DomId{5});
 }
 

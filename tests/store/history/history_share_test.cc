@@ -58,7 +58,7 @@ TEST_F(HistoryShareTest, WritesToNodesThatAreLeftOutMakeNoCommitAndNoPack) {
   EXPECT_EQ(commits(), before);
   EXPECT_EQ(writer->stats().packs, packs);
   EXPECT_EQ(git_ok(repository, "for-each-ref refs/conflicts"), "");
-  EXPECT_EQ(git_ok(repository, "cat-file blob main:local/domain/~0xx/5/data/full"), "<left out>\n");
+  EXPECT_EQ(git_ok(repository, "cat-file blob main:local/domain/~0xx/5/data/full"), "<omitted>\n");
   EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
 }
 
@@ -88,17 +88,20 @@ TEST_F(HistoryShareTest, NamesReachHistoryOnceAMinuteInOneCommitWithALineForEach
   flush();
   EXPECT_EQ(commits(), before + 3);
   const std::string message = log("-1 --format=%B main~1");
-  EXPECT_TRUE(message.starts_with("dom5 beyond its share: 6 nodes under /local/domain/5, "))
+  EXPECT_TRUE(std::regex_search(
+      message,
+      std::regex(
+          R"(^dom5: aggregate \d+ requests \(over history quota\), 6 nodes under /local/domain/5\n)")))
       << message;
   const auto has = [&](const std::string& line) {
     EXPECT_TRUE(std::regex_search(message, std::regex("\\n" + line + "\\n"))) << line << message;
   };
   has("After-Seq: [0-9]+");
-  has("Summary: [0-9]+\\.\\.[0-9]+ [0-9]+");
+  has("Aggregated: [0-9]+\\.\\.[0-9]+ [0-9]+");
   has("Record: [0-9]+ time=1700[0-9]+[.][0-9]{6} domain=5 since=1700[0-9]+[.][0-9]{6} "
       "connection=17\n"
-      "Request: create /local/domain/5/data/new <left out> 5 bytes [0-9a-f]{12} ×3");
-  has("Request: write /local/domain/5/data/old <left out> 7 bytes [0-9a-f]{12}");
+      "Request: create /local/domain/5/data/new <omitted> 5 bytes [0-9a-f]{12} ×3");
+  has("Request: write /local/domain/5/data/old <omitted> 7 bytes [0-9a-f]{12}");
   has("Request: rm /local/domain/5/gone");
   has("Request: create /local/domain/5/secret/a <redacted>");
   has("Request: perms /local/domain/5/data/full r5");
@@ -123,10 +126,10 @@ TEST_F(HistoryShareTest, WhatOthersDoToTheSameNodesFitsAndStaysSingle) {
   flush();
   EXPECT_EQ(commits(), before + 4 + 2);
   EXPECT_EQ(log("-4 --author=dom0@ --format=%s main"),
-            "dom0 rm /local/domain/5/data\n"
-            "dom0 create /local/domain/5/other \"beside it\"\n"
-            "dom0 create /local/domain/5/gone/below \"by dom0 again\"\n"
-            "dom0 write /local/domain/5/data/new <left out>→\"by dom0\"\n");
+            "dom0: rm /local/domain/5/data\n"
+            "dom0: create /local/domain/5/other \"beside it\"\n"
+            "dom0: create /local/domain/5/gone/below \"by dom0 again\"\n"
+            "dom0: write /local/domain/5/data/new <omitted>→\"by dom0\"\n");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   expect_sound();
 }

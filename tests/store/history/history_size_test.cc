@@ -105,8 +105,8 @@ class HistorySizeTest : public HistoryFixture {
   }
   // After this record each one is told; 0: from the beginning on.
   [[nodiscard]] Seq minutes_begin() const {
-    const std::string format = "--format='%(trailers:key=Minutes-Since,valueonly,separator=)'";
-    const Output log = git(repository, "log " + format + " minutes --");
+    const std::string format = "--format='%(trailers:key=Rollup-Start,valueonly,separator=)'";
+    const Output log = git(repository, "log " + format + " rollup/1m --");
     if (log.status != 0) return 0;  // written without a size limit: no rollup yet
     for (const std::string& line : lines(log.text)) {
       if (!line.empty()) return std::stoull(line);
@@ -120,7 +120,7 @@ class HistorySizeTest : public HistoryFixture {
     const std::string format =
         "--format='%(trailers:key=Seq,valueonly,separator=) "
         "%(trailers:key=Folded,valueonly,separator=)'";
-    for (const std::string& line : lines(git_ok(repository, "log " + format + " hours"))) {
+    for (const std::string& line : lines(git_ok(repository, "log " + format + " rollup/1h"))) {
       if (line == " ") continue;  // the snapshot where older ones went
       std::istringstream words(line);
       std::string range;
@@ -133,7 +133,7 @@ class HistorySizeTest : public HistoryFixture {
     }
     const std::map<Seq, int> all = made();
     EXPECT_EQ(counted, std::distance(all.lower_bound(first), all.upper_bound(last)));
-    const Output root = git(repository, "log --max-parents=0 --format=%s hours");
+    const Output root = git(repository, "log --max-parents=0 --format=%s rollup/1h");
     EXPECT_TRUE(root.text.starts_with("snapshot") || first == all.begin()->first);
   }
 
@@ -234,7 +234,7 @@ TEST_F(HistorySizeTest, TellsEveryRecordOnceAcrossEpochsThatEndedAndThatWent) {
   EXPECT_EQ(git_ok(repository, "log --format=%T " + end + " main"),
             git_ok(repository, "log -1 --format=%T " + first));
   EXPECT_NE(git(repository, "merge-base --is-ancestor " + first + " main").status, 0);
-  git_ok(repository, "merge-base --is-ancestor minutes main");
+  git_ok(repository, "merge-base --is-ancestor rollup/1m main");
 
   go_on([&] { return epoch_files() > 2 && !std::filesystem::exists(repository + '/' + first); });
   expect_whole();
@@ -310,8 +310,8 @@ TEST_F(HistorySizeTest, AtFiveChangesASecondEachOfTheLastFourDaysIsThere) {
   flush();
   // Minutes are folded commits.
   const auto single = lines(git_ok(repository,
-                                   "log --format=%h --invert-grep --grep='^Folded: ' "
-                                   "main --glob='refs/epochs/*' --not minutes"))
+                                   "log --format=%h --invert-grep --grep='^Squashed: ' "
+                                   "main --glob='refs/epochs/*' --not rollup/1m"))
                           .size();
   EXPECT_LT(single, std::size_t{12} * static_cast<std::size_t>(a_day)) << "nothing went";
   EXPECT_GE(single, std::size_t{4} * static_cast<std::size_t>(a_day));
@@ -339,12 +339,12 @@ TEST_F(HistorySizeTest, HoursRemainWhereMinutesWentAndGoInTheirTurn) {
   expect_whole();
   // What git shows of main begins with the first change.
   EXPECT_EQ(git_ok(repository, "rev-list --max-parents=0 main"),
-            git_ok(repository, "rev-list --max-parents=0 hours"));
-  const std::string hour = git_ok(repository, "log -1 --format=%B hours");
+            git_ok(repository, "rev-list --max-parents=0 rollup/1h"));
+  const std::string hour = git_ok(repository, "log -1 --format=%B rollup/1h");
   EXPECT_NE(hour.find("→"), std::string::npos) << hour;
   EXPECT_NE(hour.find(" ×"), std::string::npos) << hour;
   goes_on([&] {
-    return git_ok(repository, "log --max-parents=0 --format=%s hours").starts_with("snapshot");
+    return git_ok(repository, "log --max-parents=0 --format=%s rollup/1h").starts_with("snapshot");
   });
   expect_whole();
   reopen();
@@ -357,9 +357,9 @@ TEST_F(HistorySizeTest, HoursRemainWhereMinutesWentAndGoInTheirTurn) {
 TEST_F(HistorySizeTest, ARepositoryWithMinutesAloneGetsItsHours) {
   go_on([&] { return epoch_files() > 3; });
   writer.reset();
-  git_ok(repository, "update-ref -d refs/heads/hours");
-  std::filesystem::remove(repository + "/vxenstored/stretches");
-  std::filesystem::remove(repository + "/vxenstored/hours");
+  git_ok(repository, "update-ref -d refs/heads/rollup/1h");
+  std::filesystem::remove(repository + "/vxenstored/pack-groups");
+  std::filesystem::remove(repository + "/vxenstored/rollup-1h");
   reopen();
   while (writer->maintain().value_or(false)) {
   }
@@ -392,7 +392,7 @@ TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommit
   EXPECT_LE(bytes_of(repository), kLarge);
   ASSERT_EQ(epochs().size(), 1U);
   const std::size_t kept =
-      lines(git_ok(repository, "rev-list " + epochs().front() + " --not minutes")).size();
+      lines(git_ok(repository, "rev-list " + epochs().front() + " --not rollup/1m")).size();
   EXPECT_GT(kept, single / 10);
   most = 0;
   go_on([&] { return epoch_files() > 8; });
@@ -441,10 +441,10 @@ TEST_F(HistorySizeTest, Bug_MinutesAreRenewedAlsoWhereAnOldOneIsDamaged) {
     FAIL() << "it never happened";
   };
   // The newer half is being written anew, and hours have what goes.
-  goes_on([&] { return std::filesystem::exists(repository + "/refs/heads/hours"); });
+  goes_on([&] { return std::filesystem::exists(repository + "/refs/heads/rollup/1h"); });
   ASSERT_EQ(minutes_begin(), 0U);
   writer.reset();
-  damage(lines(git_ok(repository, "rev-list --first-parent --reverse minutes")).at(5));
+  damage(lines(git_ok(repository, "rev-list --first-parent --reverse rollup/1m")).at(5));
   reopen();
   int looks = 0;
   goes_on([&] { return ++looks % 20 == 0 && minutes_begin() != 0; });
@@ -458,7 +458,7 @@ TEST_F(HistorySizeTest, Bug_HistoryGoesOnWhereAMinuteOfThisHourIsDamaged) {
   reopen();
   go_on([&] { return epochs().size() > 1; });
   writer.reset();
-  damage(lines(git_ok(repository, "rev-parse minutes~2")).front());
+  damage(lines(git_ok(repository, "rev-parse rollup/1m~2")).front());
   reopen();
   const std::string newest = epochs().back();
   go_on([&] { return epochs().back() != newest; });

@@ -64,7 +64,7 @@ TEST_F(HistorySnapshotTest, AnOrphanRootBeginsARepositoryThatWasLost) {
   EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   EXPECT_EQ(log("--format=%s main"),
-            "snapshot: the whole tree at Seq " + std::to_string(scenario.last_seq()) + "\n");
+            "snapshot: full tree at #" + std::to_string(scenario.last_seq()) + "\n");
   EXPECT_EQ(complaints(repository), "");
   for (int i = 0; i < 200; ++i) scenario.random_step(random);
   flush();
@@ -88,8 +88,8 @@ TEST_F(HistorySnapshotTest, AGapIsOneCommitThatShowsWhatChangedAndNothingElse) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   EXPECT_EQ(git_ok(repository, "diff --name-status main^ main"),
             "M\tfirst/.meta\nM\tfirst/a\nA\tfirst/c\n");
-  EXPECT_EQ(log("-1 --format=%s main"), "gap: Seq " + std::to_string(from) + ".." +
-                                            std::to_string(to) + ", 2 changes, disk\\nfull\n");
+  EXPECT_EQ(log("-1 --format=%s main"), "gap: 2 changes missing (#" + std::to_string(from) + "..#" +
+                                            std::to_string(to) + "): disk\\nfull\n");
   // A child that was removed and made again during a gap goes to the end of the order.
   const Seq again = scenario.last_seq() + 1;
   scenario.remove("/first/a");

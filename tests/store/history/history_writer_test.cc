@@ -69,12 +69,12 @@ TEST_F(HistoryWriterTest, SubjectsSayWhoDidWhat) {
   scenario.write("/tool/x", "\x1b[31m\n", 5);
   flush();
   EXPECT_EQ(log("--reverse --format='%an <%ae>|%s' main"),
-            "dom5 <dom5@testhost>|dom5 adds vif0 to dom5\n"
-            "dom5 <dom5@testhost>|dom5's vif0: front-end Connected\n"
-            "dom5 <dom5@testhost>|dom5 create /tool/x \"two words\"\n"
-            "dom0 <dom0@testhost>|dom0 perms /tool/x n5#2,r0#stale\n"
-            "dom5 <dom5@testhost>|dom5 rm device\n"
-            "dom5 <dom5@testhost>|dom5 write /tool/x \"two words\"→\"\\x1b[31m\\n\"\n");
+            "dom5 <dom5@testhost>|dom5: add vif0 to dom5\n"
+            "dom5 <dom5@testhost>|dom5: set vif0 frontend to Connected\n"
+            "dom5 <dom5@testhost>|dom5: create /tool/x \"two words\"\n"
+            "dom0 <dom0@testhost>|dom0: perms /tool/x n5#2,r0#stale\n"
+            "dom5 <dom5@testhost>|dom5: rm device\n"
+            "dom5 <dom5@testhost>|dom5: write /tool/x \"two words\"→\"\\x1b[31m\\n\"\n");
 }
 
 TEST_F(HistoryWriterTest, TrailersTellEverythingAboutTheRecord) {
@@ -110,7 +110,7 @@ TEST_F(HistoryWriterTest, LongMessagesAreBounded) {
   scenario.commit(std::move(changes), CommitKind::kTransaction);
   flush();
   const std::string message = log("-1 --format=%B main");
-  EXPECT_TRUE(message.starts_with("dom0: 300 nodes: /n0, /n1 and 298 more\n")) << message;
+  EXPECT_TRUE(message.starts_with("dom0: update 300 nodes: /n0, /n1 and 298 more\n")) << message;
   EXPECT_NE(message.find("Request: … and 236 more\n"), std::string::npos);
 }
 
@@ -120,9 +120,9 @@ TEST_F(HistoryWriterTest, AMergeHasTheBranchAsSecondParent) {
   scenario.commit({{store::ChangeKind::kWrite, "/a", "2", {}, false}}, CommitKind::kMerge, 3, 1);
   flush();
   const std::string one = log("-1 --format=%H --grep='^Seq: 1$' main");
-  EXPECT_EQ(log("-1 --format=%s main"), "merge transaction 7: dom3 write /a\n");
-  EXPECT_EQ(log("-1 --format=%s main^1"), "dom0 create /other 1\n");
-  EXPECT_EQ(log("-1 --format=%s main^2"), "dom3 write /a 1→2\n");
+  EXPECT_EQ(log("-1 --format=%s main"), "merge transaction 7: dom3: write /a\n");
+  EXPECT_EQ(log("-1 --format=%s main^1"), "dom0: create /other 1\n");
+  EXPECT_EQ(log("-1 --format=%s main^2"), "dom3: write /a 1→2\n");
   EXPECT_EQ(log("-1 --format=%H main^2^"), one);
   EXPECT_EQ(git(repository, "show main^2:other").status, 128);
   EXPECT_EQ(git_ok(repository, "show main:a"), "2\n");
@@ -137,9 +137,9 @@ TEST_F(HistoryWriterTest, AConflictIsARefThatNamesWhatStoodInItsWay) {
   EXPECT_EQ(git_ok(repository, "for-each-ref --format='%(refname)' refs/conflicts"),
             "refs/conflicts/3\n");
   EXPECT_EQ(log("-1 --format='%s%n%(trailers:key=Conflicts-With)' refs/conflicts/3"),
-            "conflict transaction 9: dom3 write /a 1→9\n"
+            "conflict in transaction 9: dom3: write /a 1→9\n"
             "Conflicts-With: seq=2 domain=0 request=READ path=/a\n\n");
-  EXPECT_EQ(log("-1 --format=%s refs/conflicts/3^"), "dom0 create /a 1\n");
+  EXPECT_EQ(log("-1 --format=%s refs/conflicts/3^"), "dom0: create /a 1\n");
   EXPECT_EQ(git_ok(repository, "show main:a"), "2\n");
   EXPECT_EQ(complaints(repository), "");
 }
@@ -180,7 +180,7 @@ TEST_F(HistoryWriterTest, ADirectoryOf513ChildrenGetsBucketsInACommitOfItsOwn) {
   scenario.write("/big/last", "v");
   flush();
   EXPECT_EQ(log("-1 --format='%s|%(trailers:key=After-Seq,valueonly,separator=%x20)' main"),
-            "split /big into buckets|513\n");
+            "history: split /big into buckets|513\n");
   EXPECT_EQ(writer->durable_seq(), 513U);
   EXPECT_EQ(git_ok(repository, "show main:big/~3xx/399"), "v\n");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));

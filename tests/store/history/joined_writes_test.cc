@@ -84,7 +84,7 @@ TEST(JoinedWrites, OfATransactionWhatWasWrittenLaterMoves) {
                         "Request: create /new 1\n" +
                         row(2, 8, "domain=5 connection=17") +
                         "Record: 10 time=10 domain=5 connection=17\n"
-                        "Life: shutdown crash\n"),
+                        "Domain-Event: shutdown crash\n"),
             "Record: 1 time=1 domain=5 transaction=3 base=0 connection=17\n"
             "Started-By: pid=1 command=init\n"
             "Request: create /new 1\n"
@@ -92,19 +92,19 @@ TEST(JoinedWrites, OfATransactionWhatWasWrittenLaterMoves) {
             "Started-By: pid=1 command=init\n"
             "Request: write /a 0→9 ×9\n"
             "Record: 10 time=10 domain=5 connection=17\n"
-            "Life: shutdown crash\n");
+            "Domain-Event: shutdown crash\n");
 }
 
 TEST(JoinedWrites, ValuesThatWereLeftOutAreCounted) {
   EXPECT_EQ(join_writes("Record: 1 time=1 domain=5 since=0 connection=17\n"
-                        "Request: write /a <left out> 2000 bytes 1a2b3c4d5e6f ×118\n"
+                        "Request: write /a <omitted> 2000 bytes 1a2b3c4d5e6f ×118\n"
                         "Request: … and 12 more\n"
                         "Record: 2 time=2 domain=5 since=1 connection=17\n"
-                        "Request: write /a <left out> 20 bytes 0a2b3c4d5e6f\n"),
+                        "Request: write /a <omitted> 20 bytes 0a2b3c4d5e6f\n"),
             "Record: 1 time=1 domain=5 since=0 connection=17\n"
             "Request: … and 12 more\n"
             "Record: 2 time=2 domain=5 since=1 connection=17\n"
-            "Request: write /a <left out> 20 bytes 0a2b3c4d5e6f ×119\n");
+            "Request: write /a <omitted> 20 bytes 0a2b3c4d5e6f ×119\n");
 }
 
 // Of a damaged commit, or of another version.

@@ -289,12 +289,12 @@ TEST_F(HistoryMaintainTest, Bug_APackThatIsJoinedTwiceIsNamedOnce) {
     const std::vector<std::string> names = pack_names();
     const auto joined = std::ranges::find_if(
         names, [&](const std::string& name) { return obsolete.find(name) == std::string::npos; });
-    ASSERT_TRUE(files.write_own("joined", *joined + '\n' + obsolete));
+    ASSERT_TRUE(files.write_own("repack-state", *joined + '\n' + obsolete));
     store::PackKeeper keeper(files, *objects);
     ASSERT_TRUE(keeper.open());
     EXPECT_EQ(keeper.pack_count(), 1U) << "it is known what was joined";
   }
-  ASSERT_TRUE(files.write_own("joined", "pack-that-never-came\n" + obsolete));
+  ASSERT_TRUE(files.write_own("repack-state", "pack-that-never-came\n" + obsolete));
   store::PackKeeper keeper(files, *objects);
   ASSERT_TRUE(keeper.open());
   EXPECT_EQ(keeper.pack_count(), 9U);

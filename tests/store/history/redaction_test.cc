@@ -145,7 +145,7 @@ TEST_F(RedactionTest, NewCommitsDoNotRepeatASecretStoredBeforeTheRule) {
 
 // A value that resembles a SHA-1 collision is stored with the same mode as a masked one.
 TEST(Redaction, AGuestCannotForgeTheMarker) {
-  for (const std::string value : {"\x01<redacted>", "<left out>"}) {
+  for (const std::string value : {"\x01<redacted>", "<omitted>"}) {
     const std::string blob = store::escape_complete_value(value);
     EXPECT_FALSE(store::is_incomplete_value(blob));
     EXPECT_EQ(protocol::unescape(blob), value);
