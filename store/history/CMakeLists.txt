@@ -18,6 +18,7 @@ vxs_library(vxs_history
     guest_share.cc
     index_keeper.cc
     index_part.cc
+    layout_version.cc
     meta_text.cc
     newest_seq.cc
     object_id.cc

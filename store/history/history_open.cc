@@ -6,11 +6,14 @@
 #include "store/history/commit_object.hh"
 #include "store/history/history_writer.hh"
 #include "store/history/index_keeper.hh"
+#include "store/history/layout_version.hh"
 #include "store/history/vm_names.hh"
 
 namespace vxs::store {
 
 HistoryResult<void> HistoryWriter::open() {
+  // This comes first because prepare() already deletes files.
+  if (auto done = check_layout_version(files_.env(), options_.repository); !done) return done;
   if (auto done = files_.prepare(options_); !done) return done;
   if (auto done = read_rules(); !done) return done;
   sign_on();

@@ -3,6 +3,8 @@
 #include <charconv>
 #include <limits>
 
+#include "store/history/layout_version.hh"
+
 namespace vxs::store {
 namespace {
 
@@ -61,9 +63,11 @@ std::optional<MetaLine> meta_line_at(std::string_view text, std::size_t at) noex
   line.created = {*seq, *number};
   while (!rest.empty()) {
     constexpr std::string_view kName = "name=";
+    constexpr std::string_view kLayout = "layout=";
     const std::string_view attribute = take(rest, ' ');
     if (attribute == "fan") line.fanned = true;
     if (attribute.starts_with(kName)) line.full_name = attribute.substr(kName.size());
+    if (attribute.starts_with(kLayout)) line.layout = attribute.substr(kLayout.size());
   }
   return line;
 }
@@ -89,7 +93,7 @@ void append_meta_line(std::string& out, const MetaLineParts& parts) {
   out += std::to_string(parts.created.number);
   out += ' ';
   out += parts.permissions;
-  if (parts.layout) out += " layout=1";
+  if (parts.layout) out.append(" layout=").append(kLayoutVersion);
   if (parts.fanned) out += " fan";
   if (!parts.full_name.empty()) {
     out += " name=";

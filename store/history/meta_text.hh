@@ -31,6 +31,7 @@ struct MetaLine {
   std::string_view permissions;
   bool fanned = false;
   std::string_view full_name;  ///< empty: the same as `name`
+  std::string_view layout;     ///< the layout version; only the root node has one
 };
 
 /// The line at `at`; nothing at the end or where the text is no line.

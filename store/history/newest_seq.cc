@@ -3,6 +3,7 @@
 
 #include "store/history/commit_message.hh"
 #include "store/history/commit_object.hh"
+#include "store/history/layout_version.hh"
 #include "store/history/object_store.hh"
 #include "store/history/repository_files.hh"
 
@@ -23,6 +24,8 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
     std::from_chars(noted->data() + at + start.size(), noted->data() + noted->size(), seq);
   }
   if (seq != 0) return seq;
+  // Version 1 has no last-seq file, so such a repository always reaches this check.
+  if (auto done = check_layout_version(env, repository); !done) return tl::unexpected(done.error());
   // The writer died between the two.
   auto objects = ObjectStore::open(repository);
   if (!objects) return tl::unexpected(objects.error());

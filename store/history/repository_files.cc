@@ -6,6 +6,8 @@
 #include <charconv>
 #include <utility>
 
+#include "store/history/layout_version.hh"
+
 namespace vxs::store {
 namespace {
 
@@ -19,7 +21,7 @@ constexpr std::string_view kConfig =
     "[gc]\n"
     "\tauto = 0\n"
     "[vxenstored]\n"
-    "\tlayout = 1\n";
+    "\tlayout = ";
 
 std::string readme(const HistoryOptions& options) {
   return "Xenstore history of host " + options.host + ", written by vxenstored " + options.version +
@@ -117,7 +119,7 @@ HistoryResult<void> RepositoryFiles::make_skeleton(const HistoryOptions& options
     }
   }
   const std::array<std::pair<const char*, std::string>, 5> files{{
-      {"config", std::string(kConfig)},
+      {"config", std::string(kConfig).append(kLayoutVersion) + '\n'},
       {"description", "Xenstore history of " + options.host + "\n"},
       {"README", readme(options)},
       {"info/exclude", ""},

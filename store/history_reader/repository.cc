@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "store/history/layout_version.hh"
 #include "store/history/repository_files.hh"
 
 namespace vxs::store::reader {
@@ -30,6 +31,15 @@ ReadResult<Repository> Repository::open(const std::string& path) {
     return unreadable(fmt::format("cannot read the objects of {}: {}", path, git_last_message()));
   }
   result.odb_.reset(odb);
+  if (const auto head = result.main_head()) {
+    const auto read = [&result](const ObjectId& id, ObjectType type) {
+      // ObjectType uses Git's type numbers.
+      auto bytes = result.object(id, static_cast<git_object_t>(type));
+      return bytes ? std::optional(*std::move(bytes)) : std::nullopt;
+    };
+    const auto supported = check_layout_version(path, *head, read);
+    if (!supported) return unreadable(supported.error().message);
+  }
   return result;
 }
 

@@ -127,7 +127,7 @@ store::ObjectId LayoutRepo::write_directory(const Model& model, const std::strin
   const std::string own_name = path.substr(path.rfind('/') + 1);
   std::string own = meta_line(".", self, own_name);
   if (git_name_of(own_name) != own_name) own.insert(own.size() - 1, " name=" + own_name);
-  if (path == "/") own.insert(own.size() - 1, " layout=1");
+  if (path == "/") own.insert(own.size() - 1, " layout=2");
   const auto meta_file = [&](const std::string& bucket, std::string text) {
     std::sort(metas[bucket].begin(), metas[bucket].end());
     for (const auto& [order, line] : metas[bucket]) text += line;

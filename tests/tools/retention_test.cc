@@ -6,6 +6,7 @@
 #include <fstream>
 
 #include "tests/store/history/history_fixture.hh"
+#include "tests/store/history/layout1_repository.hh"
 #include "tests/tools/run_vxs.hh"
 
 namespace vxs::history_test {
@@ -82,6 +83,16 @@ TEST_F(VxsRetentionTest, EstimatesAgeWhenPackGroupTimesAreMissing) {
                                  "for-each-ref refs/epochs --sort=committerdate --count=1 "
                                  "--format='%(committerdate:iso-strict)'");
   EXPECT_EQ(std::string(all["changes"]["since"]).substr(0, 16), end.substr(0, 16));
+}
+
+TEST_F(VxsRetentionTest, CommandsRefuseLayoutVersion1) {
+  repository = scratch.path() + "/old.git";
+  ASSERT_NO_FATAL_FAILURE(make_layout1_repository(repository));
+  for (const char* command : {"log", "retention", "fsck"}) {
+    const test::Outcome run = vxs({command});
+    EXPECT_NE(run.exit_code, 0) << command;
+    EXPECT_THAT(run.err, HasSubstr("unsupported history layout version 1")) << command;
+  }
 }
 
 TEST_F(VxsRetentionTest, ACopyDoesNotKnow) {

@@ -9,7 +9,7 @@ vxs_test(daemon_history_boots_test
   LABELS history)
 
 vxs_test(daemon_history_lives_test
-  SOURCES lives_test.cc who_test.cc
+  SOURCES layout_version_test.cc lives_test.cc who_test.cc
   LINK vxs_history_test_support vxs_test_support
   LABELS history)
 add_dependencies(daemon_history_lives_test vxenstored fakexen)

@@ -34,7 +34,7 @@ vxs_test(store_history_size_test
   LABELS history PARTS 4)
 
 vxs_test(store_history_redact_test
-  SOURCES history_redact_test.cc
+  SOURCES history_redact_test.cc layout_version_test.cc
   LINK vxs_history_reader vxs_history_test_support
   LABELS history)
 

@@ -20,7 +20,7 @@ TEST(MetaTextTest, ReadsALineOfTheFormat) {
 }
 
 TEST(MetaTextTest, ReadsAttributesAndIgnoresUnknownOnes) {
-  const auto line = meta_line_at(". 1.0 n0 future=7 fan layout=1 name=fan\n", 0);
+  const auto line = meta_line_at(". 1.0 n0 future=7 fan layout=2 name=fan\n", 0);
   ASSERT_TRUE(line);
   EXPECT_TRUE(line->fanned);
   EXPECT_EQ(line->full_name, "fan");
