@@ -11,6 +11,7 @@
 
 #include "daemon/history/pace.hh"
 #include "daemon/host/process/signals.hh"
+#include "store/byte_size.hh"
 
 namespace vxs::daemon {
 namespace {
@@ -171,8 +172,8 @@ bool HistoryThread::fail(const store::HistoryError& error) {
   }
   if (!failing()) {
     state_.store(State::kFailing);
-    hooks_.say(true, fmt::format("history is not being written: {}; the store goes on, history "
-                                 "continues by itself when this is mended",
+    hooks_.say(true, fmt::format("cannot write history: {}. Xenstore is unaffected; the history "
+                                 "resumes automatically once the problem is fixed",
                                  error.message));
   }
   return false;
@@ -199,10 +200,9 @@ void HistoryThread::rest_for_room(std::uint64_t missing) {
   if (state_.exchange(State::kResting) == State::kResting) return;
   constexpr std::uint64_t kMib = 1U << 20;
   hooks_.say(true,
-             fmt::format("history rests: the file system of {} is nearly full (keep-free of "
-                         "[history]). The store goes on, and does not wait for it. Make room: with "
-                         "{} MiB more it goes on by itself, and one commit says what is missing",
-                         options_.repository, missing / kMib + 1));
+             fmt::format("history suspended: low disk space on {} (see keep-free in [history]). "
+                         "Free {} to resume. Xenstore is unaffected; the history will have a gap",
+                         options_.repository, store::format_size((missing / kMib + 1) * kMib)));
   hooks_.post([this, seq = journal_.safe_seq()] { hooks_.durable(seq); });
 }
 
@@ -210,7 +210,7 @@ void HistoryThread::watch_deaths() {
   if (deaths_file_.empty()) return;
   auto deaths = HistoryDeaths::watch(deaths_file_, options_.version);
   if (!deaths) {
-    hooks_.say(true, fmt::format("history: nobody counts how often it ends the daemon: {}",
+    hooks_.say(true, fmt::format("history: crash loop protection is disabled: cannot update {}",
                                  deaths.error()));
     return;
   }
@@ -226,13 +226,14 @@ unsigned HistoryThread::deaths_at(Seq seq) const noexcept { return deaths_ ? dea
 bool HistoryThread::is_hopeless(Seq seq) {
   if (deaths_at(seq) < kOffAfter) return false;
   state_.store(State::kOff);
-  const std::string where = seq == HistoryDeaths::kOpening ? "while it opened its repository"
-                                                           : fmt::format("at Seq {}", seq);
-  hooks_.say(
-      true, fmt::format("history ended {} daemons in a row {}: it is off until this one is stopped "
-                        "in an orderly way, or another version starts. The store goes on; what it "
-                        "does now will be one gap commit. Please report it, with {}",
-                        deaths_at(seq), where, options_.repository));
+  const std::string where =
+      seq == HistoryDeaths::kOpening ? "while opening the repository" : fmt::format("at #{}", seq);
+  hooks_.say(true,
+             fmt::format("history disabled: the history writer crashed the daemon {} times in a "
+                         "row {}. It stays disabled until a clean restart or an upgrade. Xenstore "
+                         "is unaffected; changes made until then will be recorded as a single gap "
+                         "commit. Please report this bug and include {}",
+                         deaths_at(seq), where, options_.repository));
   while (sleep(kOffPauseMs)) {
   }
   deaths_->forget();
@@ -269,7 +270,7 @@ bool HistoryThread::publish(store::HistoryWriter& writer) {
 void HistoryThread::note_success() {
   if (failing()) {
     state_.store(State::kWriting);
-    hooks_.say(false, "history is being written again");
+    hooks_.say(false, "history resumed");
   }
 }
 
@@ -278,12 +279,12 @@ void HistoryThread::report(store::HistoryWriter& writer) {
   note_position(writer.durable_seq() + 1);
   for (const DomId domid : writer.take_beyond_share()) {
     hooks_.say(true, fmt::format(
-                         "history: dom{} wrote more than its share ({} MiB at once, then {} "
-                         "MiB a day): its values are left out, and what it creates and "
-                         "removes is summed up once a minute. vxs log --domain {} shows "
-                         "what it does; guest-mib and guest-daily-mib in [history] of the "
-                         "configuration give guests more",
-                         domid, options_.guest_at_once >> 20U, options_.guest_a_day >> 20U, domid));
+                         "history: dom{0} exceeded its history quota (burst {1}, then {2} per "
+                         "day). Its values are omitted, and the nodes it creates and removes are "
+                         "aggregated into one commit per minute. Run `vxs log --domain {0}` to see "
+                         "its changes; raise guest-burst and guest-rate in [history] to allow more",
+                         domid, store::format_size(options_.guest_at_once),
+                         store::format_size(options_.guest_a_day)));
   }
   {
     const std::lock_guard lock(mutex_);
@@ -298,10 +299,9 @@ tl::expected<bool, store::HistoryError> HistoryThread::maintain(store::HistoryWr
   orders_.look_at(writer.stats());
   if (!more && more.error().kind == store::HistoryError::Kind::kDamaged) {
     // Logged once for each pack, which the writer leaves alone from then on.
-    hooks_.say(
-        true, fmt::format(
-                  "history is complete, but slower to read, because its packs cannot be joined: {}",
-                  more.error().message));
+    hooks_.say(true, fmt::format("history maintenance failed: {}. New changes are still recorded; "
+                                 "run `vxs fsck` to check the repository",
+                                 more.error().message));
     return true;
   }
   if (!more || *more) return more;
@@ -333,7 +333,7 @@ bool HistoryThread::begin_empty(store::HistoryWriter& writer, Seq from, Seq begi
   if (!begun) return take_snapshot(writer, from);
   if (!*begun) return fail(begun->error());
   if (!publish(writer)) return false;
-  hooks_.say(false, fmt::format("history: the state begins empty with Seq {}", beginning));
+  hooks_.say(false, fmt::format("history: recorded a reset to the empty tree at #{}", beginning));
   return true;
 }
 
@@ -404,7 +404,7 @@ bool HistoryThread::take_snapshot(store::HistoryWriter& writer, Seq from) {
   unpin_tree();
   if (!added) return fail(added.error());
   if (!publish(writer)) return false;
-  hooks_.say(false, fmt::format("history: Seq {} to {} are in one commit only ({})", gap_from,
+  hooks_.say(false, fmt::format("history: recorded #{}..#{} as a single gap commit ({})", gap_from,
                                 snapshot.seq, gap.reason));
   beginning_.anew_from = 0;
   return true;

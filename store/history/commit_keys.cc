@@ -244,7 +244,7 @@ class Trailers {
 };
 
 tl::unexpected<HistoryError> not_understood(const ObjectId& id) {
-  return damaged("commit " + id.hex() + " cannot be understood");
+  return damaged("cannot parse commit " + id.hex());
 }
 
 HistoryResult<void> compare_with_parent(const ReadObject& read, const ParsedCommit& commit,

@@ -90,7 +90,9 @@ HistoryResult<std::string> HistoryWriter::take_head(const ObjectId& id) {
   }
   const auto commit = parse_commit(scratch_);
   const Seq seq = commit ? newest_seq_trailer(commit->message) : 0;
-  if (seq == 0) return damaged("commit " + id.hex() + " of main is not one of the history's");
+  if (seq == 0)
+    return damaged("invalid commit " + id.hex() +
+                   " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   head_ = {id, commit->tree, seq, commit->committer_time};
   window_->push({seq, head_.commit, head_.tree, first_seq_trailer(commit->message, seq)});
   return std::string(text_trailer(commit->message, "Boot"));

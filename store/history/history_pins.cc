@@ -3,6 +3,7 @@
 #include <limits>
 #include <utility>
 
+#include "protocol/escape.hh"
 #include "store/history/epoch_copy.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history/history_writer.hh"
@@ -27,29 +28,32 @@ HistoryResult<void> HistoryWriter::pin(const std::string& name, const ObjectId& 
   if (broken_) return tl::unexpected(*broken_);
   if (!is_pin_name(name) || name.starts_with(kCrashPin)) {
     return mismatch(
-        "a pin's name has at most 100 letters, digits, \"-\", \"_\" and single \".\", begins "
-        "with a letter, and not with \"crash-\"");
+        "invalid pin name '" + protocol::escaped(name) +
+        "': expected up to 100 letters, digits, '-', '_' or '.', starting with a letter; it must "
+        "not start with 'crash-', contain '..' or end with '.' or '.lock'");
   }
   const auto names = files_.ref_names(std::string(kPins));
   if (!names) return tl::unexpected(names.error());
   if (std::ranges::binary_search(*names, name)) {
-    return mismatch("there is a pin " + name + " already: remove it first");
+    return mismatch("pin '" + name + "' already exists; remove it first or choose another name");
   }
   if (const auto others = std::ranges::count_if(
           *names, [](const std::string& one) { return !one.starts_with(kCrashPin); });
       others >= kMostPins) {
-    return mismatch("there are " + std::to_string(others) + " pins: remove some first");
+    return mismatch("cannot create pin '" + name + "': the limit of " + std::to_string(kMostPins) +
+                    " pins is reached; remove a pin first");
   }
   const auto stretch = StretchFinder(files_, *keeper_).find(commit);
   if (!stretch) return tl::unexpected(stretch.error());
   const auto read = read_commit(*objects_, commit, scratch_);
   if (!*stretch || !read || newest_seq_trailer(read->message) == 0) {
-    return mismatch("the history has no commit " + commit.hex() + " (any more)");
+    return mismatch("cannot pin commit " + commit.hex() +
+                    ": it is not in the history or has expired");
   }
   // The copy that takes this epoch's place was begun without the pin.
   if (copy_ && pinned_.empty() && *stretch == epoch_stretch(shortened_)) {
-    return mismatch("the commits around " + commit.hex() +
-                    " are being written anew, with other ids: try again in a minute");
+    return mismatch("cannot pin commit " + commit.hex() +
+                    ": its epoch is being rewritten with new commit IDs; try again in a minute");
   }
   return files_.write_ref(pin_ref(name), commit);
 }
@@ -58,7 +62,7 @@ HistoryResult<void> HistoryWriter::unpin(const std::string& name) {
   if (broken_) return tl::unexpected(*broken_);
   const auto commit = is_pin_name(name) ? files_.read_ref(pin_ref(name)) : ObjectId{};
   if (!commit) return tl::unexpected(commit.error());
-  if (commit->is_null()) return mismatch("there is no pin " + name);
+  if (commit->is_null()) return mismatch("pin '" + protocol::escaped(name) + "' does not exist");
   return remove_pin(name);
 }
 
@@ -143,8 +147,9 @@ HistoryResult<void> HistoryWriter::begin_to_pin(Seq epoch) {
 
 HistoryResult<void> HistoryWriter::give_up_pin(const HistoryError& error) {
   if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
-  later_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                              "and the pin " + pinned_ + " went: " + error.message};
+  later_error_ = HistoryError{
+      HistoryError::Kind::kDamaged, 0,
+      "cannot copy the commits of pin '" + pinned_ + "', so the pin was removed: " + error.message};
   return remove_pin(std::string(pinned_));
 }
 

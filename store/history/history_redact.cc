@@ -3,6 +3,7 @@
 #include <sstream>
 
 #include "protocol/path_glob.hh"
+#include "store/byte_size.hh"
 #include "store/history/history_rewrite.hh"
 #include "store/history/history_writer.hh"
 
@@ -51,16 +52,15 @@ void HistoryWriter::redact(std::vector<std::string> globs) {
 HistoryResult<void> HistoryWriter::redact_history(const std::string& glob) {
   if (broken_) return tl::unexpected(*broken_);
   if (glob != protocol::kCredentialsRule && !protocol::is_path_glob(glob)) {
-    return mismatch("\"" + glob +
-                    "\" is no pattern of paths: it begins with /, * stands for any part "
-                    "of a name, and ** for any names");
+    return mismatch("invalid path pattern '" + glob +
+                    "': expected an absolute path, in which * matches within a component and ** "
+                    "matches any number of components");
   }
   const std::uint64_t needed = keeper_->bytes_in_use();
   const std::uint64_t free = files_.env().space(files_.path()).free;
   if (free < needed) {
-    return mismatch("the history is written anew beside the old one: that takes " +
-                    std::to_string((needed >> 20U) + 1) + " MiB of the file system, and " +
-                    std::to_string(free >> 20U) + " MiB are free");
+    return mismatch("cannot rewrite the history: the new copy needs " + format_size(needed) +
+                    " of disk space, but only " + format_size(free) + " is free");
   }
   std::erase_if(rules_, [&glob](const Rule& rule) { return rule.glob == glob; });
   rules_.push_back({glob, true});
@@ -96,7 +96,7 @@ HistoryResult<void> HistoryWriter::go_on_redacting() {
     rewrite_.reset();
     redact_error_ = done.error().message;
     later_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                                "nor are values removed from it: " + redact_error_};
+                                "cannot redact existing commits: " + redact_error_};
     // Its last step may have failed when all was done.
     const auto is_complete = finish_rewrite(files_);
     if (!is_complete) return tl::unexpected(is_complete.error());
@@ -106,7 +106,8 @@ HistoryResult<void> HistoryWriter::go_on_redacting() {
   }
   rewrite_.reset();
   // What was added since the last publish() comes again from the journal.
-  broken_ = HistoryError{HistoryError::Kind::kIo, kWrittenAnew, "the history was written anew"};
+  broken_ = HistoryError{HistoryError::Kind::kIo, kWrittenAnew,
+                         "the history was rewritten and must be reopened"};
   return {};
 }
 

@@ -55,9 +55,10 @@ HistoryResult<void> HistoryWriter::begin_to_shorten(Seq epoch, double share) {
 
 HistoryResult<void> HistoryWriter::give_up_shortening(const HistoryError& error) {
   if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
-  later_error_ = HistoryError{
-      HistoryError::Kind::kDamaged, 0,
-      "and the single commits up to Seq " + std::to_string(shortened_) + " went: " + error.message};
+  later_error_ =
+      HistoryError{HistoryError::Kind::kDamaged, 0,
+                   "cannot truncate the epoch that ends at #" + std::to_string(shortened_) +
+                       ", so all of its individual commits were deleted: " + error.message};
   copy_.reset();
   return drop_epoch(shortened_);
 }

@@ -193,7 +193,7 @@ HistoryResult<void> HistoryWriter::follow_minutes(std::size_t most) {
   options_.size = 0;
   keeper_->hold(0);
   later_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
-                              "nor is its size held: " + done.error().message};
+                              "cannot enforce the size limit: " + done.error().message};
   return {};
 }
 

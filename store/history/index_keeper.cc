@@ -38,7 +38,7 @@ tl::unexpected<HistoryError> IndexKeeper::give_up(HistoryError error) {
   waiting_.clear();
   new_.clear();
   missing_.clear();
-  error.message = "nor are its commits indexed: " + error.message;
+  error.message = "cannot index commits, so queries will be slower: " + error.message;
   return tl::unexpected(std::move(error));
 }
 

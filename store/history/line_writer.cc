@@ -82,7 +82,7 @@ HistoryResult<ParsedCommit> read_commit(ObjectStore& objects, const ObjectId& id
     return tl::unexpected(read.error());
   }
   auto commit = parse_commit(text);
-  if (!commit) return damaged("commit " + id.hex() + " is damaged");
+  if (!commit) return damaged("cannot parse commit " + id.hex());
   return *std::move(commit);
 }
 

@@ -90,7 +90,7 @@ HistoryResult<void> MinuteLine::read_place(const ObjectId& tip) {
 HistoryResult<void> MinuteLine::leave_out(const HistoryError& error) {
   if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
   damage_ = error;
-  damage_->message = "and branch " + kind_.name + " does not tell of it: " + error.message;
+  damage_->message = "skipped a corrupt commit while updating " + kind_.name + ": " + error.message;
   return {};
 }
 
@@ -186,7 +186,7 @@ HistoryResult<void> MinuteLine::renew() {
   if (done || done.error().kind != HistoryError::Kind::kDamaged) return done;
   // The branch itself goes on as it is. The next writer tries again.
   damage_ = done.error();
-  damage_->message = "and the older half of branch " + kind_.name + " stays: " + damage_->message;
+  damage_->message = "cannot trim the older half of " + kind_.name + ": " + damage_->message;
   kind_.share = 0;
   const std::string stretch = renewal_->stretch();
   renewal_.reset();

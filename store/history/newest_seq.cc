@@ -34,7 +34,9 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (!read) return tl::unexpected(read.error());
   const auto commit = parse_commit(text);
   if (commit) seq = newest_seq_trailer(commit->message);
-  if (seq == 0) return damaged("commit " + main->hex() + " of main is not one of the history's");
+  if (seq == 0)
+    return damaged("invalid commit " + main->hex() +
+                   " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   return seq;
 }
 

@@ -39,12 +39,12 @@ HistoryResult<void> ObjectStore::read(const ObjectId& id, ObjectType type, std::
   if (place != nullptr) *place = here.value_or(PackPlace{});
   if (here) {
     if (pack_->read(id, out) == type) return {};
-    return damaged("object " + id.hex() + " is not of the expected type");
+    return damaged("cannot read object " + id.hex() + ": unexpected object type");
   }
   const auto found = read_any(id, out);
   if (!found) return tl::unexpected(found.error());
   if (*found == type) return {};
-  return damaged("object " + id.hex() + " is not of the expected type");
+  return damaged("cannot read object " + id.hex() + ": unexpected object type");
 }
 
 HistoryResult<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string& out) {
@@ -54,7 +54,7 @@ HistoryResult<ObjectType> ObjectStore::read_any(const ObjectId& id, std::string&
   const git_oid oid = to_git(id);
   git_odb_object* raw = nullptr;
   if (git_odb_read(&raw, database_.get(), &oid) != 0) {
-    return damaged("cannot read object " + id.hex() + " of " + path_ + ": " + git_last_message());
+    return damaged("cannot read object " + id.hex() + " in " + path_ + ": " + git_last_message());
   }
   const GitOdbObject object(raw);
   out.assign(static_cast<const char*>(git_odb_object_data(raw)), git_odb_object_size(raw));

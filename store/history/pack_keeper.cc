@@ -449,7 +449,7 @@ tl::unexpected<HistoryError> PackKeeper::cannot_read(const std::string& name,
                                                      const IoError& error) {
   if (error.code != ENOENT) return io_failed(error);
   set_aside(name);
-  return damaged(name + " is not whole: " + error.what);
+  return damaged("cannot compact incomplete pack " + name + ": " + error.what);
 }
 
 HistoryResult<bool> PackKeeper::make_room(Clock::time_point now) {

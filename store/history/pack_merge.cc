@@ -35,13 +35,13 @@ HistoryResult<void> PackMerge::begin(std::string name, std::unique_ptr<EnvFile> 
   if (!length) return io_failed(length.error());
   auto entries = parse_pack_index(index);
   if (!entries || *length < kHeader + kTrailer) {
-    return damaged(name + " is damaged or has an unknown format");
+    return damaged("cannot compact " + name + ": corrupt pack or unknown format");
   }
   source_ = {std::move(name), std::move(pack), *std::move(entries), 0, *length - kTrailer};
   const auto head = read(0, kHeader);
   if (!head) return tl::unexpected(head.error());
   if (head->starts_with("PACK")) return {};
-  return damaged(source_.name + " is damaged or has an unknown format");
+  return damaged("cannot compact " + source_.name + ": corrupt pack or unknown format");
 }
 
 HistoryResult<bool> PackMerge::copy(std::uint64_t& left) {
@@ -52,7 +52,7 @@ HistoryResult<bool> PackMerge::copy(std::uint64_t& left) {
     const std::uint64_t end =
         source_.next + 1 < entries.size() ? entries[source_.next + 1].offset : source_.end;
     if (end > source_.end || entry.offset >= end) {
-      return damaged(source_.name + ": its index is damaged");
+      return damaged("cannot compact " + source_.name + ": corrupt pack index");
     }
     const auto bytes = read(entry.offset, end - entry.offset);
     if (!bytes) return tl::unexpected(bytes.error());
@@ -67,8 +67,8 @@ HistoryResult<bool> PackMerge::copy(std::uint64_t& left) {
 HistoryResult<void> PackMerge::copy_entry(const PackEntry& entry, std::string_view bytes) {
   const auto header = parse_entry_header(bytes);
   if (!header || crc32_ieee(bytes) != entry.crc) {
-    return damaged(source_.name + ": object " + entry.id.hex() +
-                   " is damaged or not the history's");
+    return damaged("cannot compact " + source_.name + ": object " + entry.id.hex() +
+                   " is corrupt or was not written by vxenstored");
   }
   if (table_.find(entry.id) != nullptr) return {};
   if (header->type != kOfsDelta) {
@@ -79,11 +79,13 @@ HistoryResult<void> PackMerge::copy_entry(const PackEntry& entry, std::string_vi
                                                   {}, &PackEntry::offset);
     if (header->distance > entry.offset || base_at == source_.entries.end() ||
         base_at->offset != entry.offset - header->distance) {
-      return damaged(source_.name + ": object " + entry.id.hex() + " has no base");
+      return damaged("cannot compact " + source_.name + ": object " + entry.id.hex() +
+                     " has no delta base");
     }
     // The base comes earlier in its pack, so it has been copied, from here or from another pack.
     const PackEntry* base = table_.find(base_at->id);
-    if (base == nullptr) return damaged(source_.name + ": a base comes after its delta");
+    if (base == nullptr)
+      return damaged("cannot compact " + source_.name + ": a delta precedes its base");
     const auto copied =
         base->depth >= kMaxMergedDepth
             ? write_whole(entry)

@@ -178,12 +178,12 @@ HistoryResult<std::string> RedactedTree::path_of(const TreeEntry& entry, std::st
     directory = own;
   }
   const auto meta = find_entry(directory, kMetaFile);
-  if (!meta) return damaged("a tree has no .meta for " + std::string(entry.name));
+  if (!meta) return damaged("corrupt tree: missing .meta file for " + std::string(entry.name));
   if (auto read = objects_.read(meta->id, ObjectType::kBlob, text); !read) {
     return tl::unexpected(read.error());
   }
   const auto line = find_meta_line(text, is_directory(entry) ? "." : entry.name);
-  if (!line) return damaged("a .meta does not name " + std::string(entry.name));
+  if (!line) return damaged("corrupt tree: missing .meta entry for " + std::string(entry.name));
   return above + std::string(line->full_name);
 }
 

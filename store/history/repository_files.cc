@@ -339,7 +339,7 @@ HistoryResult<ObjectId> RepositoryFiles::read_ref(const std::string& name) {
   }
   if (text.ends_with('\n')) text.pop_back();
   const auto id = ObjectId::from_hex(text);
-  if (!id) return damaged(loose + " is damaged: it should hold a commit's name");
+  if (!id) return damaged("invalid ref " + loose + ": expected a commit ID");
   return *id;
 }
 

@@ -10,9 +10,9 @@ namespace vxs::store {
 namespace {
 
 std::string describe(const Change& change, std::string_view problem) {
-  std::string text = "change of ";
+  std::string text = "cannot apply the change to ";
   protocol::append_escaped(text, change.path);
-  text += " does not fit the history's tree: ";
+  text += " in the history: ";
   text += problem;
   return text;
 }
@@ -91,7 +91,7 @@ HistoryResult<ChangeNote> ShadowTree::apply(const Change& change, Seq seq) {
     case ChangeKind::kSetPerms:
       return set_permissions(change);
   }
-  return mismatch(describe(change, "unknown kind"));
+  return mismatch(describe(change, "unknown change type"));
 }
 
 HistoryResult<bool> ShadowTree::exists(std::string_view path) {
@@ -150,7 +150,7 @@ HistoryResult<ShadowDir*> ShadowTree::become_directory(Found& found, std::string
   ShadowDir& holder = *found.holder;
   if (const auto loaded = load_meta(holder); !loaded) return tl::unexpected(loaded.error());
   const auto line = find_meta_line(holder.meta.bytes(), found.name);
-  if (!line) return damaged("no .meta line for " + found.name);
+  if (!line) return damaged("corrupt tree: missing .meta entry for " + found.name);
   note.parent_became = line->created.seq != seq;
   const bool fanned = is_fanned_from_start(path);
   std::string own_meta;
@@ -177,17 +177,17 @@ HistoryResult<ShadowDir*> ShadowTree::become_directory(Found& found, std::string
 
 HistoryResult<ChangeNote> ShadowTree::create(const Change& change, Seq seq) {
   if (change.path == "/" || protocol::is_special(change.path)) {
-    return mismatch(describe(change, "it always exists"));
+    return mismatch(describe(change, "the root and special nodes cannot be created"));
   }
   ChangeNote note;
   const std::string_view parent = protocol::parent_path(change.path);
   const auto directory = directory_for_child(parent, seq, note);
   if (!directory) return tl::unexpected(directory.error());
-  if (*directory == nullptr) return mismatch(describe(change, "its parent is missing"));
+  if (*directory == nullptr) return mismatch(describe(change, "parent node does not exist"));
   const std::string_view name = protocol::base_name(change.path);
   auto found = locate_in(**directory, name);
   if (!found) return tl::unexpected(found.error());
-  if (found->entry) return mismatch(describe(change, "it exists"));
+  if (found->entry) return mismatch(describe(change, "node already exists"));
   if (found->holder == nullptr) found->holder = &make_child(**directory, bucket_name(name));
 
   ShadowDir& holder = *found->holder;
@@ -226,7 +226,7 @@ HistoryResult<ChangeNote> ShadowTree::write(const Change& change) {
   } else {
     auto found = locate(change.path);
     if (!found) return tl::unexpected(found.error());
-    if (!found->entry) return mismatch(describe(change, "it is missing"));
+    if (!found->entry) return mismatch(describe(change, "node does not exist"));
     if (found->entry->mode != EntryMode::kDirectory) {
       const StoredValue value = put_value(change.path, change.value, found->entry->id);
       note.old_value = {found->entry->id, found->entry->mode};
@@ -258,18 +258,18 @@ HistoryResult<ChangeNote> ShadowTree::write(const Change& change) {
 
 HistoryResult<ChangeNote> ShadowTree::remove(const Change& change) {
   if (change.path == "/" || protocol::is_special(change.path)) {
-    return mismatch(describe(change, "it cannot be removed"));
+    return mismatch(describe(change, "the root and special nodes cannot be removed"));
   }
   auto found = locate(change.path);
   if (!found) return tl::unexpected(found.error());
-  if (!found->entry) return mismatch(describe(change, "it is missing"));
+  if (!found->entry) return mismatch(describe(change, "node does not exist"));
   ShadowDir& holder = *found->holder;
   if (found->entry->mode == EntryMode::kDirectory) {
     drop_child(holder, found->name);
   } else {
     if (const auto loaded = load_meta(holder); !loaded) return tl::unexpected(loaded.error());
     const auto line = find_meta_line(holder.meta.bytes(), found->name);
-    if (!line) return damaged("no .meta line for " + found->name);
+    if (!line) return damaged("corrupt tree: missing .meta entry for " + found->name);
     holder.meta.replace(line->at, line->size, {});
     holder.meta_dirty = true;
   }
@@ -293,7 +293,7 @@ HistoryResult<void> ShadowTree::replace_permissions(ShadowDir& dir, std::string_
                                                     std::string_view text) {
   if (const auto loaded = load_meta(dir); !loaded) return loaded;
   const auto line = find_meta_line(dir.meta.bytes(), name);
-  if (!line) return damaged("no .meta line for " + std::string(name));
+  if (!line) return damaged("corrupt tree: missing .meta entry for " + std::string(name));
   const auto at = static_cast<std::size_t>(line->permissions.data() - dir.meta.bytes().data());
   dir.meta.replace(at, line->permissions.size(), text);
   dir.meta_dirty = true;
@@ -304,9 +304,9 @@ HistoryResult<void> ShadowTree::replace_permissions(ShadowDir& dir, std::string_
 HistoryResult<void> ShadowTree::set_special(const Change& change) {
   const auto special = child(*root_, ".special");
   if (!special) return tl::unexpected(special.error());
-  if (*special == nullptr) return damaged("the history's tree has no .special");
+  if (*special == nullptr) return damaged("corrupt tree: missing .special directory");
   const auto entry = find_entry((*special)->tree.bytes(), change.path.substr(1));
-  if (!entry) return mismatch(describe(change, "there is no such special node"));
+  if (!entry) return mismatch(describe(change, "unknown special node"));
   const std::string text = permissions_text(change.perms) + '\n';
   const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
   objects_.pack().add(id, ObjectType::kBlob, text);
@@ -383,7 +383,7 @@ HistoryResult<ChangeNote> ShadowTree::set_permissions(const Change& change) {
   } else {
     auto found = locate(change.path);
     if (!found) return tl::unexpected(found.error());
-    if (!found->entry) return mismatch(describe(change, "it is missing"));
+    if (!found->entry) return mismatch(describe(change, "node does not exist"));
     if (found->entry->mode == EntryMode::kDirectory) {
       const auto below = child(*found->holder, found->name);
       if (!below) return tl::unexpected(below.error());

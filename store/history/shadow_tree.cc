@@ -17,7 +17,7 @@ std::string bucket_of(std::string_view git_name) {
 }
 
 std::string no_such(std::string_view what, const ShadowDir& dir) {
-  return std::string(what) + " is missing in directory " + dir.name + " of the history";
+  return "corrupt tree: missing " + std::string(what) + " in directory '" + dir.name + "'";
 }
 
 }  // namespace
@@ -115,7 +115,8 @@ HistoryResult<void> ShadowTree::load(ShadowDir& dir, const ObjectId& id) {
     last_name = entry->name;
     if (!entry->name.starts_with('.')) ++dir.child_count;
   }
-  if (at != text.size()) return damaged("tree " + id.hex() + " is not one of the history's");
+  if (at != text.size())
+    return damaged("cannot parse tree " + id.hex() + ": corrupt or not written by vxenstored");
   account(dir);
   dir.is_fanned = is_bucket_name(last_name);
   if (dir.child_count != 0 || dir.is_bucket) return {};

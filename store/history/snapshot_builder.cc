@@ -77,7 +77,7 @@ class SnapshotBuilder {
       return tl::unexpected(loaded.error());
     }
     const auto line = find_meta_line(meta_holder->meta.bytes(), meta_name);
-    if (!line) return damaged("no .meta line for " + std::string(meta_name));
+    if (!line) return damaged("corrupt tree: missing .meta entry for " + std::string(meta_name));
     before.key = line->created;
     before.exists = true;
     return before;
@@ -143,7 +143,7 @@ class SnapshotBuilder {
   HistoryResult<void> write(ShadowDir& dir) {
     dir.meta_dirty = true;
     if (!dir.write(objects_.pack(), objects_.hasher())) {
-      return damaged("an entry of directory " + dir.name + " is missing");
+      return damaged("corrupt tree: missing entry in directory '" + dir.name + "'");
     }
     if (dir.parent != nullptr) (void)dir.parent->take_child(std::string(dir.name));
     return {};
@@ -215,7 +215,8 @@ class SnapshotBuilder {
     ShadowDir& special = add_directory(*root_, ".special", {});
     for (const std::string_view name : {"@introduceDomain", "@releaseDomain"}) {
       const Node* node = tree.find(name);
-      if (node == nullptr) return mismatch("the tree has no special node");
+      if (node == nullptr)
+        return mismatch("cannot write snapshot: missing special node " + std::string(name));
       const std::string text = permissions_of(*node) + '\n';
       const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
       objects_.pack().add(id, ObjectType::kBlob, text);

@@ -27,7 +27,8 @@ HistoryResult<void> StretchFinder::look_again() {
     auto stretch = std::ranges::find(stretches_, name, &Stretch::name);
     if (stretch == stretches_.end()) {
       git_odb* made = nullptr;
-      if (git_odb_new(&made) != 0) return damaged(git_last_message());
+      if (git_odb_new(&made) != 0)
+        return damaged(std::string("cannot create object database: ") + git_last_message());
       stretch = stretches_.insert(stretch, {name, GitOdb(made)});
     }
     const std::string index = files_.path() + "/objects/pack/" + pack + ".idx";
