@@ -341,9 +341,9 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");
   EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-beyond-share: dom2"));
   const std::string log = daemon().output();
-  const std::size_t named = log.find("dom2 wrote more than its share");
+  const std::size_t named = log.find("dom2 exceeded its history quota");
   EXPECT_NE(named, std::string::npos);
-  EXPECT_EQ(log.find("dom2 wrote more than its share", named + 1), std::string::npos);
+  EXPECT_EQ(log.find("dom2 exceeded its history quota", named + 1), std::string::npos);
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   EXPECT_THAT(vxs("fsck"), HasSubstr(": no findings"));
 }
