@@ -35,7 +35,7 @@ class Archive : public testing::Test {
   }
   // As a host that may serve a shared store does.
   Ended share(const std::string& history) {
-    return run_program({"/usr/bin/env", "SHARED_ARCHIVE=" + url_, "SHARED_HISTORY=" + history,
+    return run_program({"/usr/bin/env", "HA_ARCHIVE=" + url_, "HA_HISTORY=" + history,
                         required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   }
   // Returns once history has it.
@@ -67,7 +67,7 @@ TEST_F(Archive, HasEachHistoryAndLosesNone) {
   change(other, "three");
   const Ended first = push(other, url_);
   EXPECT_EQ(first.exit_code, 0);
-  EXPECT_THAT(first.err, AllOf(HasSubstr("another history"), HasSubstr("is branch main-2")));
+  EXPECT_THAT(first.err, AllOf(HasSubstr("another history"), HasSubstr("new branch main-2")));
   change(other, "four");
   EXPECT_EQ(push(other, url_).err, "");
   EXPECT_EQ(git(server_, {"rev-parse", "main"}), ours);
@@ -89,7 +89,7 @@ TEST_F(Archive, OfASharedStoreHasBothHistoriesAndGivesTheNewestToWhoDoesNotServe
   change(first, "one");
   EXPECT_EQ(share(first), "");
   change(second, "two");
-  EXPECT_THAT(share(second), HasSubstr("this one is branch main-2"));
+  EXPECT_THAT(share(second), HasSubstr("pushing to new branch main-2"));
   change(second, "three");
   EXPECT_EQ(share(second), "");
   EXPECT_EQ(git(server_, {"rev-parse", "main"}), newest(first));
@@ -118,11 +118,11 @@ TEST_F(Archive, SaysWhatIsWrong) {
     EXPECT_EQ(ended.exit_code, exit_code) << archive;
     EXPECT_THAT(ended.err, HasSubstr(why)) << archive;
   };
-  fails("", 2, "no server is configured: say ARCHIVE=URL");
-  fails("host-a", 2, "is no URL");
-  fails("--upload-pack=x", 2, "is no URL");
-  fails("https://me:secret@archive/a.git", 2, "has a password in it");
-  fails(url_, 1, "server.git cannot be read: ");
+  fails("", 2, "no Git server is configured: set ARCHIVE=URL");
+  fails("host-a", 2, "invalid ARCHIVE 'host-a': expected");
+  fails("--upload-pack=x", 2, "invalid ARCHIVE '--upload-pack=x': expected");
+  fails("https://me:secret@archive/a.git", 2, "the URL contains a password");
+  fails(url_, 1, ("cannot list the refs of " + url_ + ": ").c_str());
 }
 
 TEST(ReplicationUnits, AreThoseOfSystemdAndOfOurPrograms) {

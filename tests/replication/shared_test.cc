@@ -150,7 +150,7 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
     return git(history(host), {"rev-parse", "main"}).out.substr(0, 40);
   };
   const auto archive = [&](const SharedHost& host) {
-    return run_program({"env", "SHARED_ARCHIVE=file://" + server, "SHARED_HISTORY=" + history(host),
+    return run_program({"env", "HA_ARCHIVE=file://" + server, "HA_HISTORY=" + history(host),
                         support::required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   };
   ASSERT_EQ(git(server, {"init", "--quiet", "--bare"}).exit_code, 0);
