@@ -54,9 +54,9 @@ TEST_F(HistoryLivesTest, GitTellsWhenADomainCameCrashedAndWentAndWhy) {
   add_all(life());
   publish();
   EXPECT_EQ(log("--reverse --format='%an|%s' main -- .special/domains"),
-            "vxenstored|dom1: introduced\n"
-            "vxenstored|dom1: shutdown crash\n"
-            "vxenstored|dom1: released\n");
+            "vxenstored|web1 (dom1): introduced\n"
+            "vxenstored|web1 (dom1): shutdown crash\n"
+            "vxenstored|web1 (dom1): released\n");
   EXPECT_EQ(git_ok(repository, "show main~1:.special/domains/~0xx/1"),
             "incarnation 7\n"
             "uuid 1a2b3c4d-0506-0708-090a-0b0c0d0e0fff\n"
@@ -68,7 +68,7 @@ TEST_F(HistoryLivesTest, GitTellsWhenADomainCameCrashedAndWentAndWhy) {
   EXPECT_EQ(git_ok(repository, "ls-tree --name-only main .special/"),
             ".special/introduceDomain\n.special/releaseDomain\n");
   EXPECT_EQ(log("-1 --format=%B main~1"),
-            "dom1: shutdown crash\n\nSeq: 5\nTime: 2026-12-19T22:35:41.909123Z\nDomain: 1\n"
+            "web1 (dom1): shutdown crash\n\nSeq: 5\nTime: 2026-12-19T22:35:41.909123Z\nDomain: 1\n"
             "Incarnation: 7\nDomain-Event: shutdown crash\nBoot: boot-0\n\n");
   expect_good();
 }
@@ -100,7 +100,7 @@ TEST_F(HistoryLivesTest, AChangedHandleUpdatesTheFileOfTheSameDomain) {
   add_all({DomainIntroduced{.domid = 1, .incarnation = 7, .handle = kHandle}, changed, changed});
   publish();
   EXPECT_EQ(log("--reverse --format=%s main -- .special/domains"),
-            "dom1: introduced\ndom1: uuid-changed\n");
+            "web1 (dom1): introduced\nweb1 (dom1): uuid-changed\n");
   const std::string rest = "\nintroduced 2026-12-19T22:35:38.909123Z\n";
   EXPECT_EQ(git_ok(repository, "show main:.special/domains/~0xx/1"),
             "incarnation 7\nuuid a1000000-0000-0000-0000-000000000000" + rest);

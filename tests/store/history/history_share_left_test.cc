@@ -113,7 +113,7 @@ TEST_F(HistoryShareTest, VxsFindsWhatASummaryTells) {
       << listed.back();
   const auto unlisted = log_of("/local/domain/5/data/n199");
   ASSERT_EQ(unlisted.size(), 1U);
-  EXPECT_TRUE(unlisted.front().starts_with("dom5 … and ")) << unlisted.front();
+  EXPECT_TRUE(unlisted.front().starts_with("dom5: … and ")) << unlisted.front();
   EXPECT_EQ(log_of("/tool/x").size(), 2U);
 
   EXPECT_EQ(*reader::find_seq(opened, last_listed), head);

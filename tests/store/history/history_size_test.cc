@@ -119,7 +119,7 @@ class HistorySizeTest : public HistoryFixture {
     Seq first = 0, last = 0;
     const std::string format =
         "--format='%(trailers:key=Seq,valueonly,separator=) "
-        "%(trailers:key=Folded,valueonly,separator=)'";
+        "%(trailers:key=Squashed,valueonly,separator=)'";
     for (const std::string& line : lines(git_ok(repository, "log " + format + " rollup/1h"))) {
       if (line == " ") continue;  // the snapshot where older ones went
       std::istringstream words(line);

@@ -86,7 +86,7 @@ TEST_F(HistoryWriterTest, TrailersTellEverythingAboutTheRecord) {
   record.commit.time_us = 1'797'719'736'909'123;
   flush();
   EXPECT_EQ(log("-1 --format=%B main"),
-            "evil\\nSeq: 99\\x1b create /a/b 1\n\n"
+            "evil\\nSeq: 99\\x1b: create /a/b 1\n\n"
             "Seq: 1\nTime: 2026-12-19T22:35:36.909123Z\nDomain: 0\nIncarnation: 12\n"
             "Connection: 17 pid=4711 uid=3 command=evil\\nSeq: 99\\x1b\n"
             "Request: create+ /a \"\"\nRequest: create /a/b 1\nBoot: boot-0\n\n");
