@@ -6,11 +6,14 @@
 #include "store/history/commit_object.hh"
 #include "store/history/history_writer.hh"
 #include "store/history/index_keeper.hh"
+#include "store/history/layout_version.hh"
 #include "store/history/vm_names.hh"
 
 namespace vxs::store {
 
 HistoryResult<void> HistoryWriter::open() {
+  // This comes first because prepare() already deletes files.
+  if (auto done = check_layout_version(files_.env(), options_.repository); !done) return done;
   if (auto done = files_.prepare(options_); !done) return done;
   if (auto done = read_rules(); !done) return done;
   sign_on();
@@ -50,7 +53,7 @@ void HistoryWriter::sign_off() {
 HistoryResult<void> HistoryWriter::read_head() {
   const auto main = files_.read_ref(RepositoryFiles::kMain);
   if (!main) return tl::unexpected(main.error());
-  const auto noted = files_.read_own("noted");
+  const auto noted = files_.read_own("last-seq");
   if (!noted) return tl::unexpected(noted.error());
   std::string_view rest;
   const auto word = [&rest] {
@@ -87,7 +90,9 @@ HistoryResult<std::string> HistoryWriter::take_head(const ObjectId& id) {
   }
   const auto commit = parse_commit(scratch_);
   const Seq seq = commit ? newest_seq_trailer(commit->message) : 0;
-  if (seq == 0) return damaged("commit " + id.hex() + " of main is not one of the history's");
+  if (seq == 0)
+    return damaged("invalid commit " + id.hex() +
+                   " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   head_ = {id, commit->tree, seq, commit->committer_time};
   window_->push({seq, head_.commit, head_.tree, first_seq_trailer(commit->message, seq)});
   return std::string(text_trailer(commit->message, "Boot"));
@@ -97,7 +102,7 @@ HistoryResult<void> HistoryWriter::note_newest() {
   std::string line = head_.commit.hex() + ' ' + std::to_string(last_added_) + ' ' + boot_id_ + '\n';
   // Where the head says the same the file only makes the next start quicker. A power cut may keep
   // the file and not the new head of main, so it has the line of the former one, too.
-  auto done = files_.write_own("noted", line + noted_, last_added_ > head_.seq);
+  auto done = files_.write_own("last-seq", line + noted_, last_added_ > head_.seq);
   if (done) noted_ = std::move(line);
   return done;
 }

@@ -3,6 +3,7 @@
 
 #include "store/history/commit_message.hh"
 #include "store/history/commit_object.hh"
+#include "store/history/layout_version.hh"
 #include "store/history/object_store.hh"
 #include "store/history/repository_files.hh"
 
@@ -14,7 +15,7 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   const auto main = files.read_ref(RepositoryFiles::kMain);
   if (!main) return tl::unexpected(main.error());
   if (main->is_null()) return Seq{0};
-  const auto noted = files.read_own("noted");
+  const auto noted = files.read_own("last-seq");
   if (!noted) return tl::unexpected(noted.error());
   // Clients wait for a start, and to open the objects takes the longer the more there are.
   const std::string start = main->hex() + ' ';
@@ -23,6 +24,8 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
     std::from_chars(noted->data() + at + start.size(), noted->data() + noted->size(), seq);
   }
   if (seq != 0) return seq;
+  // Version 1 has no last-seq file, so such a repository always reaches this check.
+  if (auto done = check_layout_version(env, repository); !done) return tl::unexpected(done.error());
   // The writer died between the two.
   auto objects = ObjectStore::open(repository);
   if (!objects) return tl::unexpected(objects.error());
@@ -31,7 +34,9 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (!read) return tl::unexpected(read.error());
   const auto commit = parse_commit(text);
   if (commit) seq = newest_seq_trailer(commit->message);
-  if (seq == 0) return damaged("commit " + main->hex() + " of main is not one of the history's");
+  if (seq == 0)
+    return damaged("invalid commit " + main->hex() +
+                   " on main: expected a vxenstored commit with a Seq or After-Seq trailer");
   return seq;
 }
 

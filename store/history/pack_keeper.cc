@@ -67,10 +67,8 @@ std::optional<std::int64_t> deadline_of(std::string_view list, std::string_view 
     if (!line.starts_with(name)) continue;
     const std::string_view number = line.substr(std::min(line.size(), name.size() + 1));
     std::int64_t deadline = 0;
-    const auto end = number.data() + number.size();
-    const auto read = std::from_chars(number.data(), end, deadline);
-    // Without a number it is a list of an earlier version: the whole grace.
-    return read.ec == std::errc{} && read.ptr == end ? deadline : epoch_seconds() + kGraceSeconds;
+    std::from_chars(number.data(), number.data() + number.size(), deadline);
+    return deadline;
   }
   return std::nullopt;
 }
@@ -109,7 +107,7 @@ HistoryResult<void> PackKeeper::open() {
   std::ranges::sort(*names);  // what is joined again after a crash is the same pack again
   const auto listed = files_.read_own("obsolete");
   if (!listed) return tl::unexpected(listed.error());
-  const auto joined = files_.read_own("joined");
+  const auto joined = files_.read_own("repack-state");
   if (!joined) return tl::unexpected(joined.error());
   const std::string newest = joined->substr(0, joined->find('\n'));
   const bool is_published = std::ranges::binary_search(*names, newest + ".idx");
@@ -388,7 +386,7 @@ HistoryResult<bool> PackKeeper::join_some(Clock::time_point now) {
   for (const std::string& name : joining.names) {
     note += name + ' ' + std::to_string(epoch_seconds() + kGraceSeconds) + '\n';
   }
-  if (auto done = files_.write_own("joined", note, false); !done) {
+  if (auto done = files_.write_own("repack-state", note, false); !done) {
     return tl::unexpected(done.error());
   }
   // It may have got its name while it was joined.
@@ -397,7 +395,8 @@ HistoryResult<bool> PackKeeper::join_some(Clock::time_point now) {
     return tl::unexpected(done.error());
   }
   if (auto done = replace(joining.names, *merged, now); !done) return tl::unexpected(done.error());
-  if (auto done = files_.remove("vxenstored/joined"); !done) return tl::unexpected(done.error());
+  if (auto done = files_.remove("vxenstored/repack-state"); !done)
+    return tl::unexpected(done.error());
   return true;
 }
 
@@ -450,7 +449,7 @@ tl::unexpected<HistoryError> PackKeeper::cannot_read(const std::string& name,
                                                      const IoError& error) {
   if (error.code != ENOENT) return io_failed(error);
   set_aside(name);
-  return damaged(name + " is not whole: " + error.what);
+  return damaged("cannot compact incomplete pack " + name + ": " + error.what);
 }
 
 HistoryResult<bool> PackKeeper::make_room(Clock::time_point now) {
