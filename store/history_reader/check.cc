@@ -16,10 +16,12 @@ namespace {
 
 constexpr const char* kBroken =
     "fetch the object from a mirror of this repository, or stop the daemon, move the repository "
-    "away and start it: a new history begins with the present tree, no state is lost";
+    "aside and start the daemon again; it creates a new history from the current tree, and no "
+    "Xenstore data is lost";
 constexpr const char* kForeign =
-    "somebody but vxenstored wrote to the repository: keep it as evidence, stop the daemon, move "
-    "it away and start it: a new history begins with the present tree";
+    "a program other than vxenstored modified the repository; stop the daemon, move the repository "
+    "aside (keep it as evidence) and start the daemon again; it creates a new history from the "
+    "current tree";
 
 class Checker {
  public:
@@ -67,7 +69,7 @@ class Checker {
 
   void check_commit(const HistoryCommit& commit) {
     if (position(commit) == 0) {
-      add(fmt::format("commit {} has no Seq", commit.id.hex()), kForeign);
+      add(fmt::format("commit {} has no sequence number", commit.id.hex()), kForeign);
     }
     if (commit.parents.size() > 2) {
       add(fmt::format("commit {} has {} parents", commit.id.hex(), commit.parents.size()),
@@ -78,7 +80,7 @@ class Checker {
   void check_order(const HistoryCommit& parent, const HistoryCommit& child) {
     const bool split = !child.number("Seq");
     if (position(parent) > position(child) || (!split && position(parent) == position(child))) {
-      add(fmt::format("commit {} has Seq {}, its parent {} has Seq {}", child.id.hex(),
+      add(fmt::format("commit {} (#{}) is out of order with its parent {} (#{})", child.id.hex(),
                       position(child), parent.id.hex(), position(parent)),
           kForeign);
     }
@@ -93,7 +95,7 @@ class Checker {
     if (!branch) return add(branch.error().message, kBroken);
     ++counts_.commits;
     if (branch->seq() != merge.seq() || branch->parents.size() != 1) {
-      add(fmt::format("commit {} is no transaction of the merge {}", branch->id.hex(),
+      add(fmt::format("commit {} is not the transaction that belongs to merge {}", branch->id.hex(),
                       merge.id.hex()),
           kForeign);
     }
@@ -111,7 +113,7 @@ class Checker {
       }
       ++counts_.failed;
       if (ref.name != fmt::format("refs/conflicts/{}", commit->seq())) {
-        add(fmt::format("{} names commit {} with Seq {}", ref.name, commit->id.hex(),
+        add(fmt::format("{} points to commit {}, which is #{}", ref.name, commit->id.hex(),
                         commit->seq()),
             kForeign);
       }
@@ -152,7 +154,7 @@ class Checker {
         add(file.error().message, kBroken);
       } else if (!file->ends_with('\n') ||
                  !parse_permissions(std::string_view(*file).substr(0, file->size() - 1))) {
-        add(fmt::format("tree {}: {} holds no permissions", id.hex(),
+        add(fmt::format("tree {}: invalid permissions in {}", id.hex(),
                         protocol::escaped(entry.name)),
             kForeign);
       }
@@ -177,7 +179,7 @@ class Checker {
     const auto require_line = [&](std::string_view name) {
       const auto line = find_meta_line(meta, name);
       if (line && parse_permissions(line->permissions)) return;
-      add(fmt::format("tree {}: .meta has no good line for {}", todo.id.hex(),
+      add(fmt::format("tree {}: missing or invalid .meta entry for {}", todo.id.hex(),
                       protocol::escaped(name)),
           kForeign);
     };
@@ -193,7 +195,7 @@ class Checker {
         push(entry.id, is_bucket_name(entry.name) ? TreeKind::kBucket : TreeKind::kDirectory);
       }
     });
-    if (!whole) add(fmt::format("tree {} cannot be understood", todo.id.hex()), kBroken);
+    if (!whole) add(fmt::format("cannot parse tree {}", todo.id.hex()), kBroken);
   }
 
   void check_value(const TreeEntry& entry) {

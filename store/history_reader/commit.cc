@@ -84,7 +84,7 @@ std::int64_t time_of(const ParsedCommit& commit) {
 }
 
 tl::unexpected<ReadError> damaged(const ObjectId& id) {
-  return unreadable(fmt::format("commit {} cannot be understood", id.hex()));
+  return unreadable(fmt::format("cannot parse commit {}", id.hex()));
 }
 
 }  // namespace

@@ -244,7 +244,8 @@ ReadResult<void> walk_parts(
   std::size_t most = kFirstPart;
   for (ObjectId id = newest; !id.is_null();) {
     if (!seen.insert(id).second)
-      return unreadable("the index in " + folder_of(repository) + " leads in a circle: remove it");
+      return unreadable("cannot read the history index: it contains a cycle; remove " +
+                        folder_of(repository));
     Place place{find_part(repository, id), id, 0};
     Seq epoch = place.part ? place.part->epoch() : 0;
     if (!place.part) {

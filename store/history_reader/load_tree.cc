@@ -31,7 +31,9 @@ class TreeLoader {
     for (const char* path : {"@releaseDomain", "@introduceDomain", "/"}) {
       const auto node = view_.find(path);
       if (!node) return tl::make_unexpected(node.error());
-      if (!*node) return reader::unreadable(std::string("the history's tree has no ") + path);
+      if (!*node)
+        return reader::unreadable(
+            std::string("cannot load the tree from the history: missing node ") + path);
       if (auto done = load_node(path, **node); !done) return done;
     }
     // Depth first, so that parents come before their children, and those in their order.
@@ -54,7 +56,8 @@ class TreeLoader {
                                      apply(ChangeKind::kSetPerms, path, {}, perms)
                                : tree_.load(path, value, perms, seq_);
     if (!fits) {
-      return reader::unreadable("node " + protocol::escaped(path) + " of the history fits no tree");
+      return reader::unreadable("cannot load the tree from the history: invalid node " +
+                                protocol::escaped(path));
     }
     auto children = view_.children_in_order(node);
     if (!children) return tl::make_unexpected(children.error());
@@ -105,7 +108,9 @@ ReadResult<Seq> load_tree_from_history(const std::string& repository, PermTable&
   if (!main) return tl::make_unexpected(main.error());
   const auto head = reader::read_commit_head(*opened, *main);
   if (!head) return tl::make_unexpected(head.error());
-  if (head->seq == 0) return reader::unreadable("main is not one of the history's commits");
+  if (head->seq == 0)
+    return reader::unreadable(
+        "cannot load the tree from the history: the head of main has no sequence number");
   const reader::TreeView view(*opened, head->tree);
   const Seq seq = head->seq + kSeqJump;
   const auto done = TreeLoader(view, perms, tree, seq, missing, older).load();

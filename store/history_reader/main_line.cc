@@ -7,9 +7,12 @@
 #include <string>
 #include <vector>
 
+#include "store/history/history_epochs.hh"
+#include "store/history/pin_names.hh"
 #include "store/history/time_text.hh"
 #include "store/history_reader/fold.hh"
 #include "store/history_reader/line.hh"
+#include "store/history_reader/whole_number.hh"
 
 namespace vxs::store::reader {
 namespace {
@@ -74,11 +77,57 @@ ReadResult<ObjectId> find_state(const Repository& repository, const ObjectId& ne
       });
   if (!done) return tl::make_unexpected(done.error());
   if (behind_gap && !found.is_null()) {
-    return not_found(fmt::format(
-        "Seq {} to {} are in one commit, so that there is no tree between: vxs show {} says why",
-        behind_gap->gap->first, behind_gap->gap->last, behind_gap->seq));
+    return not_found(
+        fmt::format("cannot read the tree at #{}: the history has a gap from #{} to #{}; run 'vxs "
+                    "show {}' for the reason",
+                    seq, behind_gap->gap->first, behind_gap->gap->last, behind_gap->seq));
   }
   return found;
+}
+
+Moment revision_of_commit(const ObjectId& id) {
+  Moment moment;
+  moment.kind = Moment::Kind::kCommit;
+  moment.commit = id.hex();
+  return moment;
+}
+
+/// Parses a revision without ancestry suffixes.
+ReadResult<Moment> parse_base_revision(const Repository& repository, std::string_view text) {
+  // vxs prints commit IDs with this many digits, and one in 110 has no letter.
+  constexpr std::size_t kPrintedIdDigits = 10;
+  auto moment = parse_moment(text);
+  if (!moment && is_pin_name(text)) {
+    const auto pin = repository.ref(pin_ref(text));
+    if (pin || pin.error().kind != ReadError::Kind::kNotFound) return pin.map(revision_of_commit);
+  }
+  if (moment && moment->kind == Moment::Kind::kSeq && !text.starts_with('#') &&
+      text.size() >= kPrintedIdDigits) {
+    const auto id = repository.expand(std::string(text));
+    if (id && repository.object(*id, GIT_OBJECT_COMMIT)) return revision_of_commit(*id);
+  }
+  return moment;
+}
+
+/// One ancestry suffix: follow parent number `parent`, `count` times.
+struct AncestryStep {
+  std::uint32_t parent = 1, count = 1;
+};
+
+/// Parses suffixes such as "^^", "~3" or "^2~1". Returns nullopt if they are malformed.
+std::optional<std::vector<AncestryStep>> parse_ancestry(std::string_view text) {
+  std::vector<AncestryStep> steps;
+  while (!text.empty()) {
+    const std::size_t end = std::min(text.find_first_of("^~", 1), text.size());
+    const auto number = whole_number<std::uint32_t>(end == 1 ? "1" : text.substr(1, end - 1));
+    if (!number) return std::nullopt;
+    if (*number != 0) {  // ^0 and ~0 are the commit itself
+      steps.push_back(text.front() == '^' ? AncestryStep{.parent = *number}
+                                          : AncestryStep{.count = *number});
+    }
+    text.remove_prefix(end);
+  }
+  return steps;
 }
 
 }  // namespace
@@ -109,7 +158,7 @@ ReadResult<ObjectId> resolve_moment(const Repository& repository, const Moment& 
     const auto id = repository.expand(moment.commit);
     if (!id) return id;
     const auto commit = repository.object(*id, GIT_OBJECT_COMMIT);
-    if (!commit) return not_found(fmt::format("{} is no commit", moment.commit));
+    if (!commit) return not_found(fmt::format("object {} is not a commit", moment.commit));
     return id;
   }
   const auto head = repository.main_head();
@@ -119,8 +168,7 @@ ReadResult<ObjectId> resolve_moment(const Repository& repository, const Moment& 
     if (!newest) return tl::make_unexpected(newest.error());
     const Seq last = std::max(newest->seq, noted_after(repository, *head));
     if (moment.seq > last) {
-      return not_found(
-          fmt::format("history has not reached Seq {}: it is at Seq {}", moment.seq, last));
+      return not_found(fmt::format("cannot find #{}: the history ends at #{}", moment.seq, last));
     }
   }
   auto found = moment.kind == Moment::Kind::kTime ? find_time(repository, *head, moment.to_us)
@@ -128,8 +176,33 @@ ReadResult<ObjectId> resolve_moment(const Repository& repository, const Moment& 
   if (!found || !found->is_null()) return found;
   const auto oldest = find_oldest(repository, *head);
   if (!oldest) return tl::make_unexpected(oldest.error());
-  return not_found(fmt::format("history begins later, with Seq {} at {}", oldest->seq,
-                               format_local_time(oldest->time_us)));
+  return not_found(fmt::format("revision is older than the history, which starts with #{} at {}",
+                               oldest->seq, format_local_time(oldest->time_us)));
+}
+
+ReadResult<Moment> parse_revision(const Repository& repository, std::string_view text) {
+  const std::size_t suffix = text.find_first_of("^~", 1);
+  auto base = parse_base_revision(repository, text.substr(0, suffix));
+  if (!base || suffix == std::string_view::npos) return base;
+  const auto steps = parse_ancestry(text.substr(suffix));
+  if (!steps) {
+    return bad_request(fmt::format("invalid revision '{}': expected a number after ^ or ~", text));
+  }
+  const auto start = base->kind == Moment::Kind::kSeq ? find_seq(repository, base->seq)
+                                                      : resolve_moment(repository, *base);
+  if (!start) return tl::make_unexpected(start.error());
+  auto commit = read_commit_head(repository, *start);
+  for (const auto& [parent, count] : *steps) {
+    for (std::uint32_t i = 0; commit && i < count; ++i) {
+      const ObjectId next = parent == 1 ? commit->first_parent : commit->second_parent;
+      if (parent > 2 || next.is_null()) {
+        return not_found(fmt::format("cannot resolve '{}': #{} has no parent{}", text, commit->seq,
+                                     parent == 1 ? "" : fmt::format(" number {}", parent)));
+      }
+      commit = read_commit_head(repository, next);
+    }
+  }
+  return commit.map([](const CommitHead& head) { return revision_of_commit(head.id); });
 }
 
 ReadResult<ObjectId> find_seq(const Repository& repository, Seq seq) {
@@ -160,10 +233,10 @@ ReadResult<ObjectId> find_seq(const Repository& repository, Seq seq) {
   }
   if (!done) return tl::make_unexpected(done.error());
   if (found.is_null()) {
-    return not_found(fmt::format(
-        "no commit has Seq {}: history has not reached it, no longer holds it, or it changed no "
-        "node",
-        seq));
+    return not_found(
+        fmt::format("cannot find a commit for #{}: it is not in the history yet, has expired, or "
+                    "did not change any node",
+                    seq));
   }
   return found;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <optional>
+#include <string_view>
 
 #include "store/history_reader/commit.hh"
 #include "store/history_reader/moment.hh"
@@ -26,6 +27,12 @@ namespace vxs::store::reader {
 /// into a gap, no such commit), kUsage (ambiguous id), kUnreadable.
 [[nodiscard]] ReadResult<ObjectId> resolve_moment(const Repository& repository,
                                                   const Moment& moment);
+
+/// Parses any revision: the forms of parse_moment() or the name of a pin, followed by any number of
+/// Git's ancestry suffixes (^, ^N, ~, ~N). Pins and ancestors are returned as commit IDs.
+/// Errors: kUsage (invalid syntax or unknown pin), kNotFound (no such ancestor), kUnreadable.
+[[nodiscard]] ReadResult<Moment> parse_revision(const Repository& repository,
+                                                std::string_view text);
 
 /// The commit made for exactly this Seq: on main, or a failed transaction under refs/conflicts. For
 /// a merged transaction the one on main, the merge. For a folded record the commit that holds it

@@ -15,42 +15,136 @@ namespace {
 constexpr std::size_t kCommitDigits = 40;
 constexpr std::string_view kDigits = "0123456789";
 
-/// Takes ".324" out of a text that has it: the first µs of it, and how many it means. Nothing if
-/// there are no seconds before it, or it is no fraction.
-std::optional<std::pair<std::int64_t, std::int64_t>> take_fraction(std::string& text) {
-  const std::size_t dot = text.find('.');
-  if (dot == std::string::npos) return std::pair(std::int64_t{0}, kSecondUs);
-  const auto colons =
-      std::count(text.begin(), text.begin() + static_cast<std::ptrdiff_t>(dot), ':');
-  if (colons != 2 && !text.starts_with('@')) return std::nullopt;
-  const std::size_t end = std::min(text.find_first_not_of(kDigits, dot + 1), text.size());
-  const std::size_t digits = end - dot - 1;
-  const auto number = whole_number<std::uint32_t>(std::string_view(text).substr(dot + 1, digits));
-  if (!number || digits > 6) return std::nullopt;
-  std::int64_t unit = kSecondUs;
-  for (std::size_t i = 0; i < digits; ++i) unit /= 10;
-  text.erase(dot, end - dot);
-  return std::pair(std::int64_t{*number} * unit, unit);
+/// Removes `prefix` from `text` if it is present.
+bool consume_prefix(std::string_view& text, std::string_view prefix) {
+  if (!text.starts_with(prefix)) return false;
+  text.remove_prefix(prefix.size());
+  return true;
 }
 
-std::optional<std::int64_t> parse_time(std::string text, std::time_t now) {
-  if (text.starts_with('@')) return whole_number<std::uint32_t>(std::string_view(text).substr(1));
-  if (text.size() > 10 && text[10] == 'T') text[10] = ' ';
-  for (const std::string_view format :
-       {"%H:%M", "%H:%M:%S", "%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M%z",
-        "%Y-%m-%d %H:%M:%S%z"}) {
+bool consume_suffix(std::string_view& text, std::string_view suffix) {
+  if (!text.ends_with(suffix)) return false;
+  text.remove_suffix(suffix.size());
+  return true;
+}
+
+/// Removes and returns the leading characters of `text` that are in `set`.
+std::string_view consume_all(std::string_view& text, std::string_view set) {
+  const std::string_view head = text.substr(0, text.find_first_not_of(set));
+  text.remove_prefix(head.size());
+  return head;
+}
+
+/// The fractional seconds of a timestamp.
+struct Fraction {
+  std::int64_t value_us = 0;
+  std::int64_t precision_us = kSecondUs;  ///< the weight of the last digit
+};
+
+/// Removes the fractional seconds (".324") from a timestamp. Digits beyond microseconds are
+/// dropped. Returns nullopt if the fraction is malformed or does not follow the seconds.
+std::optional<Fraction> take_fraction(std::string& text) {
+  constexpr std::size_t kNanosecondDigits = 9;
+  Fraction fraction;
+  const std::size_t dot = text.find('.');
+  if (dot == std::string::npos) return fraction;
+  const auto colons = std::ranges::count(std::string_view(text).substr(0, dot), ':');
+  if (colons != 2 && !text.starts_with('@')) return std::nullopt;
+  std::string_view rest = std::string_view(text).substr(dot + 1);
+  const std::string_view digits = consume_all(rest, kDigits);
+  if (digits.empty() || digits.size() > kNanosecondDigits) return std::nullopt;
+  for (const char digit : digits.substr(0, 6)) {
+    fraction.precision_us /= 10;
+    fraction.value_us += (digit - '0') * fraction.precision_us;
+  }
+  text.erase(dot, digits.size() + 1);
+  return fraction;
+}
+
+/// Parses "Z", "+01:00" or " -0200" into seconds east of UTC.
+std::optional<std::int64_t> parse_zone(const char* text) {
+  std::tm zone{};
+  const char* const end = strptime(text, "%z", &zone);
+  if (end == nullptr || *end != '\0') return std::nullopt;
+  return zone.tm_gmtoff;
+}
+
+/// Parses an absolute time without fractional seconds into seconds since 1970.
+std::optional<std::int64_t> parse_time(std::string_view input, std::time_t now) {
+  if (consume_prefix(input, "@")) return whole_number<std::uint32_t>(input);
+  const bool is_utc = consume_suffix(input, " UTC") || consume_suffix(input, " utc") ||
+                      consume_suffix(input, "z") || consume_suffix(input, "Z");
+  const bool is_yesterday = consume_prefix(input, "yesterday");
+  const bool names_day = is_yesterday || consume_prefix(input, "today");
+  std::string text(names_day && input.empty() ? "00:00" : input);
+  if (text.size() > 10 && (text[10] == 'T' || text[10] == 't')) text[10] = ' ';
+  // The last three are printed by systemctl, git log and journalctl.
+  for (const char* const format :
+       {"%H:%M", "%H:%M:%S", "%Y-%m-%d", "%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S",
+        "%a %Y-%m-%d %H:%M:%S", "%a %b %d %H:%M:%S %Y", "%b %d %H:%M:%S"}) {
+    if (names_day && !std::string_view(format).starts_with("%H")) continue;
     std::tm when{};
-    localtime_r(&now, &when);
+    (is_utc ? gmtime_r : localtime_r)(&now, &when);
     when.tm_hour = when.tm_min = when.tm_sec = 0;
-    const char* const end = strptime(text.c_str(), format.data(), &when);
-    if (end == nullptr || *end != '\0') continue;
+    const char* const end = strptime(text.c_str(), format, &when);
+    if (end == nullptr) continue;
+    const auto east = parse_zone(end);
+    if (*end != '\0' && (is_utc || !east)) continue;
+    if (is_yesterday) --when.tm_mday;
     const int day = when.tm_mday;
-    const std::int64_t east = when.tm_gmtoff;  // timegm() and mktime() write over it
     when.tm_isdst = -1;
-    const std::int64_t time = format.ends_with("%z") ? timegm(&when) - east : std::mktime(&when);
-    return when.tm_mday == day ? std::optional(time) : std::nullopt;  // 30 February
+    const std::int64_t time =
+        is_utc || east ? timegm(&when) - east.value_or(0) : std::mktime(&when);
+    // Normalisation moves a day that does not exist, such as 30 February, into the next month.
+    return is_yesterday || when.tm_mday == day ? std::optional(time) : std::nullopt;
   }
   return std::nullopt;
+}
+
+/// The length of a unit of systemd.time(7) in seconds; 0 if the unit is unknown.
+std::int64_t unit_seconds(std::string_view unit) {
+  constexpr std::int64_t kDay = 86'400;
+  constexpr std::array<std::pair<std::string_view, std::int64_t>, 7> kUnits{{
+      {" s sec secs second seconds ", 1},
+      {" m min mins minute minutes ", 60},
+      {" h hr hrs hour hours ", 3'600},
+      {" d day days ", kDay},
+      {" w week weeks ", 7 * kDay},
+      {" M month months ", 2'629'800},
+      {" y year years ", 31'557'600},
+  }};
+  const std::string word = fmt::format(" {} ", unit);
+  for (const auto& [names, seconds] : kUnits) {
+    if (names.find(word) != std::string_view::npos) return seconds;
+  }
+  return 0;
+}
+
+/// Parses "1h", "-1h", "1 hour ago" or "1.hour.ago" into seconds.
+std::optional<std::int64_t> parse_age(std::string_view text) {
+  if (!consume_prefix(text, "-") && !consume_suffix(text, " ago")) consume_suffix(text, ".ago");
+  return parse_duration(text);
+}
+
+std::optional<Moment> parse_time_or_age(std::string_view text, std::time_t now) {
+  Moment moment;
+  moment.kind = Moment::Kind::kTime;
+  if (const auto age = parse_age(text)) {
+    moment.from_us = (now - *age) * kSecondUs;
+    moment.to_us = moment.from_us + kSecondUs - 1;
+    return moment;
+  }
+  std::string whole(text);
+  const auto fraction = take_fraction(whole);
+  const auto time = parse_time(whole, now);
+  if (!fraction || !time) return std::nullopt;
+  moment.from_us = *time * kSecondUs + fraction->value_us;
+  moment.to_us = moment.from_us + fraction->precision_us - 1;
+  return moment;
+}
+
+bool is_head(std::string_view text) {
+  return text == "HEAD" || text == "@" || text == "main" || text == "now";
 }
 
 /// With its fraction if it has one.
@@ -65,26 +159,30 @@ std::string format_time(const std::tm& when, const char* format, std::int64_t ti
 
 std::optional<std::int64_t> parse_duration(std::string_view text) {
   constexpr std::int64_t kLimit = std::int64_t{100} * 366 * 86'400;  // a hundred years
-  constexpr std::string_view kUnits = "smhdw";
-  constexpr std::array<std::int64_t, kUnits.size()> kSeconds{1, 60, 3'600, 86'400, 7 * 86'400};
+  constexpr std::string_view kSeparators = " .";
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzM";
   std::int64_t seconds = 0;
-  if (text.empty()) return std::nullopt;
-  while (!text.empty()) {
-    const std::size_t digits = std::min(text.find_first_not_of(kDigits), text.size() - 1);
-    const auto count = whole_number<std::uint32_t>(text.substr(0, digits));
-    const std::size_t unit = kUnits.find(text[digits]);
-    if (!count || unit == std::string_view::npos) return std::nullopt;
-    seconds += *count * kSeconds[unit];
+  do {
+    const auto count = whole_number<std::uint32_t>(consume_all(text, kDigits));
+    const std::string_view decimals = consume_prefix(text, ".") ? consume_all(text, kDigits) : "";
+    consume_all(text, kSeparators);
+    const std::int64_t unit = unit_seconds(consume_all(text, kLetters));
+    if (!count || unit == 0) return std::nullopt;
+    std::int64_t part = 0;
+    for (auto digit = decimals.rbegin(); digit != decimals.rend(); ++digit) {
+      part = (part + (*digit - '0') * unit) / 10;
+    }
+    seconds += *count * unit + part;
     if (seconds > kLimit) return std::nullopt;
-    text.remove_prefix(digits + 1);
-  }
+    consume_all(text, kSeparators);
+  } while (!text.empty());
   return seconds;
 }
 
 ReadResult<Moment> parse_moment(std::string_view text, std::time_t now) {
-  if (text == "now") return Moment{};
-  const bool is_number = text.find_first_not_of(kDigits) == std::string_view::npos;
-  if (const auto seq = whole_number<Seq>(text); seq && is_number && text.size() < kCommitDigits) {
+  if (is_head(text)) return Moment{};
+  const std::string_view number = text.substr(text.starts_with('#') ? 1 : 0);
+  if (const auto seq = whole_number<Seq>(number); seq && text.size() < kCommitDigits) {
     Moment moment;
     moment.kind = Moment::Kind::kSeq;
     moment.seq = *seq;
@@ -97,21 +195,25 @@ ReadResult<Moment> parse_moment(std::string_view text, std::time_t now) {
     moment.commit = text;
     return moment;
   }
-  const auto ago = text.starts_with('-') ? parse_duration(text.substr(1)) : std::nullopt;
-  std::string whole(text);
-  const auto fraction = take_fraction(whole);
-  const auto time = ago ? std::optional{now - *ago} : parse_time(whole, now);
-  if (time && fraction) {
-    Moment moment;
-    moment.kind = Moment::Kind::kTime;
-    moment.from_us = *time * kSecondUs + fraction->first;
-    moment.to_us = moment.from_us + fraction->second - 1;
-    return moment;
+  std::string_view time = text;
+  if (const std::size_t brace = text.find("@{");  // Git's HEAD@{1 hour ago}
+      brace != std::string_view::npos && text.ends_with('}') &&
+      (brace == 0 || is_head(text.substr(0, brace)))) {
+    time = text.substr(brace + 2, text.size() - brace - 3);
   }
+  if (auto moment = parse_time_or_age(time, now)) return *std::move(moment);
   return bad_request(fmt::format(
-      "\"{}\" is no moment: give a Seq (1234), a commit id, an age (-5m, -2h30m), a time "
-      "(2026-11-22T07:24:05, 07:24, @1700000000) or \"now\"",
+      "invalid revision '{}': expected a sequence number (83), commit ID, HEAD, pin, age (1h, "
+      "'2 days ago') or time (07:24, yesterday, 2026-11-22T07:24:05Z, @1700000000)",
       text));
+}
+
+std::optional<RevisionRange> split_range(std::string_view text) {
+  const std::size_t dots = text.find("..");
+  if (dots == std::string_view::npos || text.starts_with('/')) return std::nullopt;
+  std::string_view to = text.substr(dots + 2);
+  consume_prefix(to, ".");
+  return RevisionRange{std::string(text.substr(0, dots)), std::string(to)};
 }
 
 std::string format_local_time(std::int64_t time_us) {

@@ -21,21 +21,33 @@ struct Moment {
   std::string commit;  ///< kCommit: 7 to 40 lower-case hexadecimal digits
 };
 
-/// Understands
-///   now                   the newest commit
-///   -90s -5m -2h30m -1d   so long before `now` (units s, m, h, d, w)
-///   17                    a Seq (digits only)
-///   1a2b3c4 …             a commit id, 7 to 40 hexadecimal digits, not digits only unless 40 long
+/// Parses the revisions that need no repository; parse_revision() (main_line.hh) adds the others.
+///   HEAD @ main now       the newest commit
+///   17 #17                a sequence number
+///   1a2b3c4               a commit ID: 7 to 40 hex digits, with a letter unless there are 40
+///   1h -2h30m             that long before `now`; also "1 hour ago" and 2.days.ago
 ///   @1700000000           seconds since 1970
-///   2026-11-22            local midnight
-///   2026-11-22T07:24[:05][Z|+01:00], with a space instead of T too
-///   07:24[:05]            today
-/// Seconds may have a fraction, 07:24:05.324.
-/// Times are local unless a zone is given. Errors: kUsage, with the forms in the message.
+///   2026-11-22            midnight; also today and yesterday
+///   2026-11-22T07:24[:05] a space may replace the T
+///   07:24[:05]            today, or yesterday in "yesterday 07:24"
+///   HEAD@{TIME}           the same as TIME
+/// The default date formats of systemctl, journalctl and git log are accepted too. Seconds may have
+/// a fraction (07:24:05.324). Times are local unless followed by Z, " UTC" or an offset (+01:00).
+/// Errors: kUsage, with the accepted forms in the message.
 [[nodiscard]] ReadResult<Moment> parse_moment(std::string_view text,
                                               std::time_t now = std::time(nullptr));
 
-/// "2h30m" and the like (units s, m, h, d, w) in seconds; nothing for any other text.
+/// The two ends of "A..B". An omitted end is empty.
+struct RevisionRange {
+  std::string from, to;
+};
+/// Splits "A..B", "A.." or "..B" without validating the ends. "A...B" is equivalent, because the
+/// history is linear. Returns nullopt if `text` is not a range.
+[[nodiscard]] std::optional<RevisionRange> split_range(std::string_view text);
+
+/// Parses a duration such as "2h30m", "90min", "1.5h" or "2 days" into whole seconds. The units are
+/// those of systemd.time(7) from seconds to years. Returns nullopt for any other text, and for
+/// more than a hundred years.
 [[nodiscard]] std::optional<std::int64_t> parse_duration(std::string_view text);
 
 /// "2026-11-22 07:24:05.324012" in local time. Whole seconds, which earlier versions wrote, have no

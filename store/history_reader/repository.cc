@@ -38,15 +38,15 @@ ReadResult<ObjectId> Repository::ref(const std::string& name) const {
   git_reference_name_is_valid(&is_name, name.c_str());
   const auto id = is_name != 0 ? RepositoryFiles(*env_, path_, false).read_ref(name) : ObjectId{};
   if (!id)
-    return unreadable(fmt::format("cannot read {} of {}: {}", name, path_, id.error().message));
-  if (id->is_null()) return not_found(fmt::format("{} has no {}", path_, name));
+    return unreadable(fmt::format("cannot read {} in {}: {}", name, path_, id.error().message));
+  if (id->is_null()) return not_found(fmt::format("cannot find {} in {}", name, path_));
   return *id;
 }
 
 ReadResult<ObjectId> Repository::main_head() const {
   auto head = ref("refs/heads/main");
   if (!head && head.error().kind == ReadError::Kind::kNotFound) {
-    return not_found(fmt::format("the history in {} has no commit yet", path_));
+    return not_found(fmt::format("the history in {} has no commits yet", path_));
   }
   return head;
 }
@@ -68,13 +68,13 @@ ReadResult<ObjectId> Repository::expand(const std::string& hex) const {
   git_oid prefix;
   git_oid full;
   if (git_oid_fromstrn(&prefix, hex.data(), hex.size()) != 0) {
-    return bad_request(fmt::format("\"{}\" is no commit id", hex));
+    return bad_request(fmt::format("invalid commit ID '{}': expected hexadecimal digits", hex));
   }
   const int error = git_odb_exists_prefix(&full, odb_.get(), &prefix, hex.size());
   if (error == GIT_EAMBIGUOUS) {
-    return bad_request(fmt::format("more than one object begins with {}: give more digits", hex));
+    return bad_request(fmt::format("ambiguous commit ID '{}': specify more digits", hex));
   }
-  if (error != 0) return not_found(fmt::format("there is no commit {}", hex));
+  if (error != 0) return not_found(fmt::format("cannot find commit {}", hex));
   return from_git(full);
 }
 
@@ -82,8 +82,8 @@ ReadResult<std::string> Repository::object(const ObjectId& id, git_object_t type
   git_odb_object* raw = nullptr;
   const git_oid oid = to_git(id);
   if (git_odb_read(&raw, odb_.get(), &oid) != 0) {
-    return unreadable(fmt::format("cannot read the {} {} of {}: {}", type_name(type), id.hex(),
-                                  path_, git_last_message()));
+    return unreadable(fmt::format("cannot read {} {} in {}: {}", type_name(type), id.hex(), path_,
+                                  git_last_message()));
   }
   const GitOdbObject object(raw);
   if (git_odb_object_type(raw) != type) {

@@ -97,8 +97,10 @@ ReadResult<std::optional<std::int64_t>> end_of_oldest_epoch(const Repository& re
 ReadResult<HistorySize> measure_history(const Repository& repository, std::int64_t now) {
   const std::string& path = repository.path();
   if (!std::filesystem::exists(path + "/vxenstored")) {
-    return not_found(fmt::format(
-        "{} is a copy: only the repository that a daemon writes knows what its parts take", path));
+    return not_found(
+        fmt::format("cannot report retention for {}: it is a clone, and only the daemon's own "
+                    "repository records disk usage",
+                    path));
   }
   const auto stretches = bytes_of_stretches(path);
   const Times times = parse_stretch_times(

@@ -18,7 +18,7 @@ ReadResult<std::string> meta_file(const Repository& repository, std::string_view
 }
 
 tl::unexpected<ReadError> bad_meta(const ObjectId& where) {
-  return unreadable(fmt::format("the .meta beside or in {} breaks the format", where.hex()));
+  return unreadable(fmt::format("cannot parse the .meta file for object {}", where.hex()));
 }
 
 /// The full name of a `~h…` directory, from its own `.meta`.
@@ -53,7 +53,8 @@ ReadResult<std::string> read_value(const Repository& repository, const ObjectId&
   bytes->pop_back();
   if (!is_escaped) return bytes;
   auto plain = protocol::unescape(*bytes);
-  if (!plain) return unreadable(fmt::format("blob {} is not escaped correctly", blob.hex()));
+  if (!plain)
+    return unreadable(fmt::format("blob {} contains an invalid escape sequence", blob.hex()));
   return *std::move(plain);
 }
 

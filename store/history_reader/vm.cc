@@ -298,7 +298,7 @@ ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now, st
   }
   Finder finder(repository, now, *wanted);
   if (!wanted->moment.empty()) {
-    const auto moment = parse_moment(wanted->moment);
+    const auto moment = parse_revision(repository, wanted->moment);
     if (!moment) return tl::make_unexpected(moment.error());
     const auto commit = resolve_moment(repository, *moment);
     if (!commit) return tl::make_unexpected(commit.error());
@@ -338,7 +338,7 @@ const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {
 
 std::string VmLabels::of(const HistoryCommit& commit, DomId domid) {
   const std::string& known = name(commit, domid);
-  return known.empty() ? fmt::format("dom{}", domid) : fmt::format("{}/{}", known, domid);
+  return known.empty() ? fmt::format("dom{}", domid) : fmt::format("{} (dom{})", known, domid);
 }
 
 std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {

@@ -55,6 +55,7 @@ class VmLabels {
   [[nodiscard]] std::string of(const HistoryCommit& commit, DomId domid);
   /// "web1:device/vif/0/state" for a path in the home of a VM with a plain name, else the path.
   [[nodiscard]] std::string path(const HistoryCommit& commit, std::string_view path);
+  [[nodiscard]] const Repository& repository() const noexcept { return repository_; }
 
  private:
   /// Whatever ends a life changes the Seq with which its home was made.

@@ -53,7 +53,7 @@ TEST(Questions, WhenDidVif0ConnectAndHowLongWasEachStep) {
 TEST(Questions, WhyDidTheTransactionOfXenopsdFail) {
   const std::string out = ask({"conflicts"});
   EXPECT_THAT(out, HasSubstr("xenopsd"));
-  EXPECT_THAT(out, HasSubstr("READ /tool/pool/master was no longer true"));
+  EXPECT_THAT(out, HasSubstr("READ /tool/pool/master conflicts with #"));
   EXPECT_THAT(out, HasSubstr("xl write /tool/pool/master host1→host2"));
 }
 
@@ -95,7 +95,7 @@ TEST(Questions, RestoreADeletedSubtreeWithItsPermissions) {
 TEST(Questions, WhoWritesMost) {
   const auto lines = lines_of(ask({"top"}));
   ASSERT_GT(lines.size(), 2U);
-  EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2/3 +web2:data/load$"));
+  EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2 \\(dom3\\) +web2:data/load$"));
   EXPECT_THAT(lines_of(ask({"top", "--by", "path"})).at(2), HasSubstr("web2:data/load"));
 }
 

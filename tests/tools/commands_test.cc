@@ -1,6 +1,7 @@
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
+#include "store/history/history_epochs.hh"
 #include "tests/tools/fixture.hh"
 
 namespace vxs::test {
@@ -38,7 +39,7 @@ TEST_F(ShowTest, ShowsAMergeAsTheTransactionItBroughtIn) {
 TEST_F(ShowTest, ShowsAFailedTransactionWithItsCause) {
   const Outcome run = vxs({"show", "10"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_THAT(run.out, HasSubstr("failed: DIRECTORY /tool was no longer true: dom0 made Seq 8"));
+  EXPECT_THAT(run.out, HasSubstr("failed: DIRECTORY /tool conflicts with #8 by dom0"));
   EXPECT_THAT(run.out, HasSubstr("+ /tool/third = never"));
   const auto json = objects(vxs({"show", "10", "--json"}).out).at(0);
   EXPECT_EQ(json["conflicts_with"]["seq"], 8);
@@ -108,10 +109,10 @@ TEST_F(AtTest, JsonHasPathValueAndPermissions) {
 TEST_F(AtTest, MomentsOutsideHistoryAreNotFound) {
   const Outcome early = vxs({"at", "2001-01-01", "ls", "/"});
   EXPECT_EQ(early.exit_code, 1);
-  EXPECT_THAT(early.err, HasSubstr("history begins later, with Seq 1 at 2023-11-14 22:13:30"));
+  EXPECT_THAT(early.err, HasSubstr("the history, which starts with #1 at 2023-11-14 22:13:30"));
   const Outcome late = vxs({"at", "99", "ls", "/"});
   EXPECT_EQ(late.exit_code, 1);
-  EXPECT_THAT(late.err, HasSubstr("history has not reached Seq 99"));
+  EXPECT_THAT(late.err, HasSubstr("cannot find #99: the history ends at #11"));
 }
 
 TEST_F(DiffTest, ShowsValuesNodesAndPermissions) {
@@ -164,9 +165,9 @@ TEST_F(ConflictsTest, SaysWhoMadeWhichTransactionFailOnWhichPath) {
   const Outcome run = vxs({"conflicts"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(run.out, HasSubstr("conflict dom5 transaction 8"));
-  EXPECT_THAT(run.out, HasSubstr("DIRECTORY /tool was no longer true: dom0 made Seq 8: dom0 create "
+  EXPECT_THAT(run.out, HasSubstr("DIRECTORY /tool conflicts with #8 by dom0: dom0 create "
                                  "/tool/other x\n"));
-  EXPECT_THAT(run.out, HasSubstr("it began at Seq 7, connection 21\n"));
+  EXPECT_THAT(run.out, HasSubstr("transaction started at #7, connection 21\n"));
 }
 
 TEST_F(ConflictsTest, FiltersAndJson) {
@@ -200,6 +201,45 @@ TEST_F(PathTest, AMissingNodeHasAPathAndExitCodeOne) {
   const auto json = objects(vxs({"path", "/vm", "--json"}).out).at(0);
   EXPECT_EQ(json["exists"], false);
   EXPECT_EQ(vxs({"path", "bad path"}).exit_code, 2);
+}
+
+TEST_F(ShowTest, AcceptsGitRevisionSyntax) {
+  repository_.set_ref(store::pin_ref("before"), history_.perms);
+  EXPECT_EQ(vxs({"show"}).out, vxs({"show", "11"}).out);
+  const std::vector<std::pair<std::string, store::ObjectId>> cases{
+      {"HEAD", history_.remove},
+      {"@", history_.remove},
+      {"main~0", history_.remove},
+      {"#5", history_.nasty},
+      {"5^", history_.domain},
+      {"#5^^", history_.create},
+      {"HEAD~2", history_.beside},
+      {"HEAD^^2~1", history_.perms},
+      {"before", history_.perms},
+      {"before~2", history_.nasty},
+      {history_.merge.hex().substr(0, 10) + "^2", history_.branch}};
+  for (const auto& [revision, commit] : cases) {
+    EXPECT_THAT(vxs({"show", revision}).out, testing::StartsWith("commit " + commit.hex()))
+        << revision;
+  }
+  EXPECT_THAT(vxs({"show", "HEAD~99"}).err, HasSubstr("#1 has no parent"));
+  EXPECT_EQ(vxs({"show", "5^2"}).exit_code, 1);
+  EXPECT_EQ(vxs({"show", "HEAD~x"}).exit_code, 2);
+}
+
+TEST_F(DiffTest, AcceptsRangesAndDefaultsToHead) {
+  const std::string all = vxs({"diff", "5", "11"}).out;
+  const std::string tool = vxs({"diff", "5", "11", "/tool"}).out;
+  ASSERT_NE(tool, "");
+  ASSERT_NE(tool, all);
+  for (const char* operand : {"5", "5..", "5..11", "6^...HEAD"}) {
+    EXPECT_EQ(vxs({"diff", operand}).out, all) << operand;
+    EXPECT_EQ(vxs({"diff", operand, "/tool"}).out, tool) << operand;
+  }
+  EXPECT_EQ(vxs({"diff", "..5"}).out, vxs({"diff", "11", "5"}).out);
+  EXPECT_EQ(vxs({"diff", "5", "2023-11-14T22:15:10Z"}).out, all);
+  EXPECT_THAT(vxs({"diff", "5", "HAED"}).err, HasSubstr("invalid revision 'HAED'"));
+  EXPECT_EQ(vxs({"diff", "5..9", "/tool", "/local"}).exit_code, 2);
 }
 
 }  // namespace

@@ -76,7 +76,8 @@ TEST_F(DaemonTest, ShowsWhoWroteAndWhatFailed) {
 
   await_history();
   const Outcome conflicts = vxs({"conflicts"});
-  EXPECT_THAT(conflicts.out, HasSubstr("READ /tool/example was no longer true: dom0 made Seq"));
+  EXPECT_THAT(conflicts.out,
+              testing::ContainsRegex("READ /tool/example conflicts with #[0-9]+ by dom0"));
   EXPECT_THAT(conflicts.out, HasSubstr(" write /tool/example"));
   EXPECT_THAT(conflicts.out, HasSubstr("pid=" + std::to_string(getpid())));
 

@@ -93,7 +93,7 @@ TEST_F(VxsFoldedTest, ShowFindsASeqWithinTheFold) {
   }
   const test::Outcome run = vxs({"show", "3"});
   EXPECT_THAT(run.out, HasSubstr("dom4 write /b 0→1"));
-  EXPECT_THAT(run.out, HasSubstr("one of Seq 2..5"));
+  EXPECT_THAT(run.out, HasSubstr("this commit contains #2 to #5"));
   EXPECT_EQ(run.out.find("/a"), std::string::npos) << run.out;
 }
 
@@ -101,7 +101,7 @@ TEST_F(VxsFoldedTest, AtGivesTheTreeAfterTheFoldAndSaysSo) {
   const test::Outcome run = vxs({"at", "3", "read", "/a"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "2\n");
-  EXPECT_THAT(run.err, HasSubstr("Seq 2 to 5 share one commit"));
+  EXPECT_THAT(run.err, HasSubstr("#2 to #5 are squashed into one commit"));
   EXPECT_EQ(vxs({"at", "5", "read", "/a"}).err, "");
   EXPECT_EQ(vxs({"at", "1", "read", "/a"}).out, "0\n");
 }
@@ -113,7 +113,7 @@ TEST_F(VxsFoldedTest, BlameAndConflictsNameTheSeqWithinTheFold) {
   EXPECT_EQ(blamed[0]["domid"], 4);
   EXPECT_EQ(blamed[0]["permissions_seq"], 1);
   EXPECT_EQ(objects(vxs({"--json", "blame", "/c/d"}).out)[0]["seq"], 5);
-  EXPECT_THAT(vxs({"conflicts"}).out, HasSubstr("made Seq 3: dom4 write /b 0→1"));
+  EXPECT_THAT(vxs({"conflicts"}).out, HasSubstr("conflicts with #3 by dom0: dom4 write /b 0→1"));
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
@@ -131,7 +131,7 @@ TEST_F(VxsFoldedTest, Bug_WhoListedEverythingIsNotBlamedForWhatIsNotListed) {
 TEST_F(VxsFoldedTest, Bug_DiffSaysThatAMomentIsWithinAFoldToo) {
   const test::Outcome run = vxs({"diff", "3", "6"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_THAT(run.err, HasSubstr("Seq 2 to 5 share one commit"));
+  EXPECT_THAT(run.err, HasSubstr("#2 to #5 are squashed into one commit"));
   EXPECT_EQ(vxs({"diff", "1", "5"}).err, "");
 }
 
@@ -140,7 +140,7 @@ TEST_F(VxsFoldedTest, Bug_ASeqWithoutACommitAfterTheLastOneIsReachedToo) {
   const test::Outcome run = vxs({"at", "7", "read", "/a"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "3\n");
-  EXPECT_THAT(vxs({"at", "8", "read", "/a"}).err, HasSubstr("it is at Seq 7"));
+  EXPECT_THAT(vxs({"at", "8", "read", "/a"}).err, HasSubstr("the history ends at #7"));
 }
 
 // A guest could have its value blamed on who wrote the node before it in the same fold.
@@ -199,9 +199,9 @@ TEST_F(VxsFoldedTest, Bug_WhoIsNotKnownToHaveStoodInTheWayIsNotDom0) {
   EXPECT_EQ(log("-1 --format='%(trailers:key=Conflicts-With)' refs/conflicts/9"),
             "Conflicts-With: seq=2 domain=unknown request=READ path=/b\n\n");
   const std::string text = vxs({"conflicts"}).out;
-  EXPECT_THAT(text, HasSubstr("READ /b was no longer true: it is not known who changed it"));
-  EXPECT_THAT(text, HasSubstr("a domain that is not known made Seq 2: dom3 write /a"));
-  EXPECT_THAT(vxs({"show", "8"}).out, HasSubstr("it is not known who changed it"));
+  EXPECT_THAT(text, HasSubstr("READ /b conflicts with an unknown change"));
+  EXPECT_THAT(text, HasSubstr("#2 by an unknown domain: dom3 write /a"));
+  EXPECT_THAT(vxs({"show", "8"}).out, HasSubstr("conflicts with an unknown change"));
   EXPECT_EQ(vxs({"conflicts", "--domain", "0"}).out, vxs({"conflicts", "--domain", "6"}).out)
       << "the one that dom0 is known to have caused";
   const auto all = objects(vxs({"--json", "conflicts", "--domain", "9"}).out);
@@ -241,7 +241,7 @@ TEST_F(VxsSummaryTest, EachNodeOfASummaryIsALineOfItsOwn) {
 
 TEST_F(VxsSummaryTest, ShowAtBlameAndDiffFindWhatItTells) {
   const std::string shown = vxs({"show", "9"}).out;
-  EXPECT_THAT(shown, HasSubstr("the last of what dom7 did to a node within Seq 9..10"));
+  EXPECT_THAT(shown, HasSubstr("last change to this node by dom7 from #9 to #10"));
   EXPECT_THAT(shown, HasSubstr("dom7 write /g <left out> 6 bytes "));
   EXPECT_THAT(vxs({"show", "11"}).out, HasSubstr("dom0 write /a 3→4"));
   EXPECT_EQ(vxs({"at", "11", "read", "/h"}).out, "<left out>\n");

@@ -66,11 +66,11 @@ TEST_F(FsckTest, ADamagedObjectIsAFinding) {
 
 TEST_F(FsckTest, SeqsAndTimesMustRise) {
   commit_on_top(good_tree(), kFirstTime + 1000, "Seq: 11\n");
-  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("has Seq 11, its parent"));
+  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("(#11) is out of order with its parent"));
   commit_on_top(good_tree(), kFirstTime, "Seq: 12\n");
   EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("is older than its parent"));
   commit_on_top(good_tree(), kFirstTime + 1000, "Boot: x\n");
-  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("has no Seq"));
+  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("has no sequence number"));
   commit_on_top(good_tree(), kFirstTime + 1000, "Seq: 12\n");
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
@@ -84,15 +84,15 @@ TEST_F(FsckTest, ATreeAgainstTheLayoutIsAFinding) {
   EXPECT_EQ(run.exit_code, 1);
   const auto all = objects(run.out);
   ASSERT_EQ(all.size(), 4u) << run.out;
-  EXPECT_THAT(all[0]["finding"], HasSubstr(".meta has no good line for ."));
-  EXPECT_THAT(all[1]["finding"], HasSubstr(".meta has no good line for a"));
+  EXPECT_THAT(all[0]["finding"], HasSubstr("missing or invalid .meta entry for ."));
+  EXPECT_THAT(all[1]["finding"], HasSubstr("missing or invalid .meta entry for a"));
   EXPECT_THAT(all[2]["finding"], HasSubstr("does not end with a newline"));
   EXPECT_EQ(all[3]["findings"], 3);
 }
 
 TEST_F(FsckTest, AConflictRefWithAnotherNameIsAFinding) {
   repository_.set_ref("refs/conflicts/77", history_.failed);
-  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("refs/conflicts/77 names commit"));
+  EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("refs/conflicts/77 points to commit"));
 }
 
 }  // namespace

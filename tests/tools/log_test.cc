@@ -64,7 +64,7 @@ TEST_F(LogTest, NothingFoundIsExitCodeOne) {
   const Outcome run = vxs({"log", "/no/such/path"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_EQ(run.out, "");
-  EXPECT_THAT(run.err, HasSubstr("no commit matches at /no/such/path"));
+  EXPECT_THAT(run.err, HasSubstr("no matching changes under /no/such/path"));
   EXPECT_EQ(vxs({"log", "--domain", "99"}).exit_code, 1);
 }
 
@@ -128,6 +128,49 @@ TEST_F(LogTest, NoByteOfAGuestReachesTheOutputRaw) {
     EXPECT_EQ(run.out.find('\0'), std::string::npos) << arguments[0];
     EXPECT_EQ(run.out.find('\xff'), std::string::npos) << arguments[0];
   }
+}
+
+TEST_F(LogTest, AcceptsGitRangesAndCounts) {
+  EXPECT_THAT(seqs(vxs({"log", "3..5"}).out), ElementsAre("5", "4"));
+  EXPECT_THAT(seqs(vxs({"log", "#8.."}).out), ElementsAre("11", "9"));
+  EXPECT_THAT(seqs(vxs({"log", "..3"}).out), ElementsAre("3", "1"));
+  EXPECT_THAT(seqs(vxs({"log", "HEAD~2..HEAD", "/tool"}).out), ElementsAre("11"));
+  EXPECT_THAT(seqs(vxs({"log", "HEAD^", "-2"}).out), ElementsAre("9", "8"));
+  EXPECT_EQ(vxs({"log", "3..5", "--since", "1"}).exit_code, 2);
+  EXPECT_EQ(vxs({"log", "HAED~1"}).exit_code, 2);
+}
+
+TEST_F(LogTest, ReverseAppliesAfterTheLimit) {
+  EXPECT_THAT(seqs(vxs({"log", "--reverse", "-3"}).out), ElementsAre("8", "9", "11"));
+  EXPECT_EQ(vxs({"log", "--reverse", "/no/such/path"}).exit_code, 1);
+}
+
+TEST_F(LogTest, OnelinePrintsSequenceNumberAndSubject) {
+  EXPECT_EQ(vxs({"log", "--oneline", "-1"}).out, "#11 dom0 rm /tool/example\n");
+}
+
+TEST_F(LogTest, GrepSearchesSubjectsPathsAndValues) {
+  EXPECT_THAT(seqs(vxs({"log", "--grep", "initial|^merged$"}).out), ElementsAre("9", "1"));
+  EXPECT_THAT(seqs(vxs({"log", "--grep", "/n{250}$"}).out), ElementsAre("4")) << "not listed";
+  EXPECT_EQ(vxs({"log", "--grep", "HELLO"}).exit_code, 1);
+  EXPECT_THAT(seqs(vxs({"log", "-i", "--grep", "HELLO"}).out), ElementsAre("3"));
+  EXPECT_EQ(vxs({"log", "--grep", "("}).exit_code, 2);
+}
+
+TEST_F(LogTest, AnUnknownOperationIsAUsageError) {
+  const Outcome run = vxs({"log", "--op", "delete"});
+  EXPECT_EQ(run.exit_code, 2);
+  EXPECT_THAT(run.err, HasSubstr("expected one of create, write, rm, perms"));
+  EXPECT_THAT(run.err, HasSubstr("did you mean 'rm'?"));
+}
+
+TEST_F(LogTest, UtcAppliesToInputAndOutput) {
+  auto variables = environment();
+  variables["TZ"] = "UTC-1";
+  const std::string state = "--state-dir=" + dir_.path();
+  EXPECT_THAT(run_vxs({state, "log", "-1"}, variables).out, HasSubstr(" 23:15:10 "));
+  EXPECT_THAT(run_vxs({state, "log", "--utc", "--until", "2023-11-14 22:15:10"}, variables).out,
+              HasSubstr("11  2023-11-14 22:15:10 "));
 }
 
 }  // namespace

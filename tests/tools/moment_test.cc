@@ -67,14 +67,31 @@ TEST_F(MomentTest, TimesAreLocalUnlessAZoneIsGiven) {
 }
 
 TEST_F(MomentTest, NonsenseIsAUsageErrorThatListsTheForms) {
-  for (const char* bad :
-       {"", "yesterday", "2023-02-30", "2023-13-01", "25:00", "12:60", "@", "@1.",
-        "2023-11-14T22:13:20+1", "2023-11-14T22:13:20Zx", "1.5", "seq:1", "23:13.5", "23:13:20.",
-        "23:13:20.1234567", "23:13:20.x", "2023-11-14.5"}) {
+  for (const char* bad : {"",
+                          "soon",
+                          "#",
+                          "#1a",
+                          "1h ago ago",
+                          "today 2023-11-14",
+                          "2023-02-30",
+                          "2023-13-01",
+                          "25:00",
+                          "12:60",
+                          "@x",
+                          "@1.",
+                          "2023-11-14T22:13:20+1",
+                          "2023-11-14T22:13:20Zx",
+                          "1.5",
+                          "seq:1",
+                          "23:13.5",
+                          "23:13:20.",
+                          "23:13:20.1234567890",
+                          "23:13:20.x",
+                          "2023-11-14.5"}) {
     const auto moment = parse_moment(bad, kNow);
     ASSERT_FALSE(moment) << bad;
     EXPECT_EQ(moment.error().kind, ReadError::Kind::kUsage);
-    EXPECT_NE(moment.error().message.find("-5m"), std::string::npos);
+    EXPECT_NE(moment.error().message.find("1h"), std::string::npos);
   }
 }
 
@@ -96,6 +113,39 @@ TEST_F(MomentTest, TimesArePrintedLocalAndInUtc) {
   EXPECT_EQ(format_utc_time(kNowUs + 12), "2023-11-14T22:13:20.000012Z");
   EXPECT_EQ(format_local_time(kNowUs), "2023-11-14 23:13:20") << "as earlier versions wrote it";
   EXPECT_EQ(format_utc_time(kNowUs), "2023-11-14T22:13:20Z");
+}
+
+TEST_F(MomentTest, AcceptsGitNames) {
+  for (const char* head : {"HEAD", "@", "main", "now"}) {
+    EXPECT_EQ(parse_moment(head, kNow).value().kind, Moment::Kind::kHead) << head;
+  }
+  EXPECT_EQ(parse_moment("#23", kNow).value().seq, 23U);
+}
+
+TEST_F(MomentTest, AcceptsAgesOfJournalctlGitAndKubectl) {
+  for (const char* age : {"90min", "-90m", "1h30m", "1.5h", "1h 30min", "90 minutes ago",
+                          "1.hour.30.minutes.ago", "HEAD@{90 minutes ago}", "@{5400s}"}) {
+    EXPECT_EQ(time_of(age), kNow - 5'400) << age;
+  }
+  EXPECT_EQ(time_of("2.days.ago"), kNow - 2 * 86'400);
+}
+
+TEST_F(MomentTest, AcceptsDayNamesZonesAndDatesOfOtherTools) {
+  const std::int64_t midnight = time_of("2023-11-14");
+  EXPECT_EQ(time_of("today"), midnight);
+  EXPECT_EQ(time_of("today UTC"), midnight + 3'600);
+  EXPECT_EQ(time_of("yesterday"), midnight - 86'400);
+  EXPECT_EQ(time_of("yesterday 23:13:20"), kNow - 86'400);
+  for (const char* time :
+       {"22:13:20 UTC", "2023-11-14t22:13:20z", "2023-11-14 23:13:20 +0100",
+        "Tue 2023-11-14 22:13:20 UTC", "Tue Nov 14 20:13:20 2023 -0200", "Nov 14 23:13:20"}) {
+    EXPECT_EQ(time_of(time), kNow) << time;
+  }
+  EXPECT_EQ(parse_moment("2023-11-14T22:13:20.000012999Z", kNow).value().from_us,
+            kNow * 1'000'000 + 12);
+  const std::time_t first_of_month = time_of("2023-11-01 12:00");
+  EXPECT_EQ(parse_moment("yesterday", first_of_month).value().from_us,
+            time_of("2023-10-31") * 1'000'000);
 }
 
 }  // namespace

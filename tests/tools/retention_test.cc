@@ -91,7 +91,7 @@ TEST_F(VxsRetentionTest, ACopyDoesNotKnow) {
   repository = copy;
   const test::Outcome run = vxs({"retention"});
   EXPECT_EQ(run.exit_code, 1);
-  EXPECT_THAT(run.err, HasSubstr("is a copy"));
+  EXPECT_THAT(run.err, HasSubstr("it is a clone"));
 }
 
 }  // namespace

@@ -72,7 +72,7 @@ TEST_F(VxsVmTest, APathInAVmIsThatOfTheVmThatIsThere) {
   EXPECT_EQ(value("web1:data/x", "3"), "old\n") << "then it was dom1";
   EXPECT_THAT(value("nobody:data/x"), HasSubstr("history knows no VM nobody"));
   EXPECT_EQ(vxs({"path", "web1:name"}).out, "local/domain/~0xx/2/name\n");
-  EXPECT_THAT(vxs({"blame", "web1:data"}).out, HasSubstr("web1/2"));
+  EXPECT_THAT(vxs({"blame", "web1:data"}).out, HasSubstr("web1 (dom2)"));
 }
 
 TEST_F(VxsVmTest, ALifeEndsWhereTheNextOneBegins) {
@@ -90,10 +90,10 @@ TEST_F(VxsVmTest, AVmThatIsGoneHasNothingOfTheNextOneWithItsDomid) {
   start(2, "other");                   // 13
   flush();
   EXPECT_EQ(value("web1:name", "11"), "web1\n");
-  EXPECT_THAT(value("web1:name"), HasSubstr("web1:name was not there at now"));
+  EXPECT_THAT(value("web1:name"), HasSubstr("web1:name does not exist at revision now"));
   EXPECT_EQ(value("dom2:name"), "other\n");
-  EXPECT_THAT(vxs({"blame", "web1:name"}).err, HasSubstr("web1:name does not exist now"));
-  EXPECT_THAT(vxs({"path", "web1:name"}).err, HasSubstr("web1:name was not there"));
+  EXPECT_THAT(vxs({"blame", "web1:name"}).err, HasSubstr("web1:name: path does not exist"));
+  EXPECT_THAT(vxs({"path", "web1:name"}).err, HasSubstr("web1:name: the VM does not exist"));
   const test::Outcome diff = vxs({"diff", "11", "now", "web1:name"});
   EXPECT_THAT(diff.out, HasSubstr("web1"));
   EXPECT_THAT(diff.out, Not(HasSubstr("other")));
@@ -115,8 +115,8 @@ TEST_F(VxsVmTest, TopCountsEachLifeOfADomidByItselfAndWithinTheRange) {
   }
   flush();
   const std::string all = vxs({"--json", "top"}).out;
-  EXPECT_THAT(all, HasSubstr(R"("who":"life5/3","changes":50,)"));
-  EXPECT_THAT(all, HasSubstr(R"("who":"life7/3","changes":70,)"));
+  EXPECT_THAT(all, HasSubstr(R"-("who":"life5 (dom3)","changes":50,)-"));
+  EXPECT_THAT(all, HasSubstr(R"-("who":"life7 (dom3)","changes":70,)-"));
   EXPECT_THAT(
       vxs({"top", "--since", std::to_string(before + 10), "--until", std::to_string(before + 40)})
           .out,
@@ -160,7 +160,7 @@ TEST_F(VxsVmTest, NamesThatBeginAlikeAreOfDifferentVms) {
   EXPECT_THAT(value(same + "-three:name"), HasSubstr("history knows no VM"));
   scenario.remove("/local/domain/3");  // 14
   flush();
-  EXPECT_THAT(value(same + "-one:name"), HasSubstr("was not there"));
+  EXPECT_THAT(value(same + "-one:name"), HasSubstr("does not exist at revision"));
   EXPECT_THAT(seqs({"--domain", same + "-two"}), ElementsAre());
   EXPECT_THAT(seqs({same + "-one:"}), ElementsAre(14, 12));
 }
@@ -207,7 +207,7 @@ TEST_F(VxsVmTest, LogIsAskedWhoWhatAndWhere) {
   EXPECT_THAT(seqs({"web1:device/*/0/state"}), ElementsAre(11));
   EXPECT_THAT(seqs({"--since", "2", "--until", "4"}), ElementsAre(4, 3));
   EXPECT_EQ(vxs({"log", "a*"}).exit_code, 2);
-  EXPECT_THAT(vxs({"log", "web1"}).err, HasSubstr("say web1:"));
+  EXPECT_THAT(vxs({"log", "web9"}).err, HasSubstr("no VM or pin is named 'web9'"));
 }
 
 TEST_F(VxsVmTest, WhoStartedAProgramDidNotDoWhatItDid) {
@@ -243,15 +243,50 @@ TEST_F(VxsVmTest, ATerminalGetsLinesThatSayOnlyWhatIsNew) {
   };
   EXPECT_EQ(terminal({"--since", "7"}),
             "2023-11-14\r\n"
-            "22:13:22.750  #11      web1/2                      vif 0 front 4 Connected\r\n"
-            "        .500  #10      vif-bridge     web1/2       add vif 0\r\n"
-            "        .250  #9       web1/2                      create web1:data/x new\r\n"
-            "              #8       db/1                        create db:data/x other\r\n");
+            "22:13:22.750  #11      web1 (dom2)                   vif 0 frontend 4 Connected\r\n"
+            "        .500  #10      vif-bridge     web1 (dom2)    add vif 0\r\n"
+            "        .250  #9       web1 (dom2)                   create web1:data/x new\r\n"
+            "              #8       db (dom1)                     create db:data/x other\r\n");
   EXPECT_THAT(terminal({"-n", "1", "--commits"}),
               HasSubstr(log("-1 --format=%h --abbrev=10").substr(0, 10)));
-  EXPECT_THAT(terminal({"/local/domain/1"}), HasSubstr("xl             web1/1       remove\r\n"));
-  EXPECT_THAT(terminal({"--since", "10"}, "60"), HasSubstr("  vif 0 fr…\r\n"));
+  EXPECT_THAT(terminal({"/local/domain/1"}), HasSubstr("xl             web1 (dom1)    remove\r\n"));
+  EXPECT_THAT(terminal({"--since", "10"}, "60"), HasSubstr("  vif 0 …\r\n"));
   EXPECT_THAT(vxs({"log"}).out, Not(HasSubstr("#11"))) << "programs get whole lines";
+}
+
+TEST_F(VxsVmTest, LogAcceptsAVmAsAnOperand) {
+  EXPECT_THAT(seqs({"web1"}), ElementsAre(11, 10, 9, 7));
+  EXPECT_THAT(seqs({"web1/1"}), ElementsAre(5, 4, 3, 2));
+  EXPECT_THAT(seqs({"web1@5^"}), ElementsAre(5, 4, 3, 2));
+  EXPECT_THAT(seqs({"web1", "9..", "-1"}), ElementsAre(11));
+  EXPECT_EQ(vxs({"log", "web1", "db"}).exit_code, 2);
+}
+
+TEST_F(VxsVmTest, BlameAndLogShowTheSameAuthor) {
+  EXPECT_THAT(vxs({"blame", "web1:device/vif/0/bridge"}).out, HasSubstr(" vif-bridge "));
+  EXPECT_THAT(vxs({"log", "web1:device/vif/0/bridge"}).out, HasSubstr(" vif-bridge"));
+}
+
+TEST_F(VxsVmTest, LogListsTheKeysOfSmallCommitsAndMarksErrors) {
+  const std::string backend = "/local/domain/0/backend/vif/2/0/";
+  const std::string message = "/etc/xen/scripts/vif-bridge failed: could not find bridge vmnet7";
+  const auto perms = scenario.perms({{0, protocol::Access::kNone, 0}});
+  scenario.write(backend + "state", "2");
+  by(scenario.commit({{ChangeKind::kCreate, backend + "hotplug-error", message, perms, false},
+                      {ChangeKind::kCreate, backend + "hotplug-status", "error", perms, false}},
+                     CommitKind::kTransaction),
+     "xenstore-write", 901, "pid=791 command=vif-bridge");
+  flush();
+  const std::string error = "hotplug-error=\"" + message + '"';
+  EXPECT_EQ(vxs({"log", "--oneline", "-1"}).out,
+            "#13 vif-bridge: web1 (dom2) vif 0 backend " + error + ", hotplug-status=error\n");
+  EXPECT_THAT(vxs({"--color=always", "log", "-1"}).out, HasSubstr("\x1b[31mvif 0 backend"));
+  const std::string terminal = test::run_vxs_on_terminal({"--repository", repository, "log", "-1"},
+                                                         {{"NO_COLOR", "1"}, {"COLUMNS", "80"}})
+                                   .out;
+  EXPECT_THAT(terminal, HasSubstr("vif-bridge     web1 (dom2)    ERROR vif 0 backend\r\n"));
+  EXPECT_THAT(terminal, HasSubstr("  " + error + "\r\n"));
+  EXPECT_THAT(seqs({"--grep", "vmnet[0-9]$"}), ElementsAre(13)) << "truncated in the message";
 }
 
 }  // namespace

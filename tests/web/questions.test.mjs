@@ -234,7 +234,7 @@ test('the tree scrolls to the node that a link names, also if answers begin late
 
 test('search finds some names of a path, and each writer leads to its changes', async () => {
   await onPage('#/search?q=0/bridge', () => said('.change', 'xenbr7'));
-  for (const who of ['kernel dom0', 'daemon']) {
+  for (const who of ['dom0 kernel', 'daemon']) {
     await onPage('#/writers', async () => {
       await page.click(`td a:text-is("${who}")`);
       await page.locator('.log .change').first().waitFor();

@@ -117,7 +117,7 @@ int run(Context& context, const AtOptions& options) {
   if (!node) return report(context, node.error());
   if (!*node) {
     return report(context, {reader::ReadError::Kind::kNotFound,
-                            options.path + " was not there at " + options.moment});
+                            options.path + " does not exist at revision " + options.moment});
   }
   At at(context, options, *tree);
   const auto done = options.list ? at.list(path, **node) : at.read(path, **node);

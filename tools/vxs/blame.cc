@@ -12,18 +12,11 @@
 namespace vxs::tools {
 namespace {
 
-std::string who(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
-  const auto domain = reader::domain_of(commit);
-  if (!domain) return "daemon";
-  const std::string command = reader::connection_of(commit).command;
-  return command.empty() ? labels.of(commit, *domain) : command;
-}
-
 void write_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels,
                 const std::string& text) {
   out.write(Colour::kYellow, fmt::format("{:>8}", commit.seq()));
   out.write(Colour::kDim, fmt::format("  {}  ", reader::format_local_time(commit.time_us)));
-  out.write(Colour::kCyan, fmt::format("{:<14}", who(commit, labels)));
+  out.write(Colour::kCyan, fmt::format("{:<14}", who_did(commit, labels)));
   out.write(" " + text + "\n");
 }
 
@@ -32,7 +25,7 @@ void add_commit(Json& json, const std::string& prefix, const reader::HistoryComm
   json[prefix + "seq"] = commit.seq();
   json[prefix + "commit"] = commit.id.hex();
   json[prefix + "time"] = reader::format_utc_time(commit.time_us);
-  json[prefix + "who"] = who(commit, labels);
+  json[prefix + "who"] = who_did(commit, labels);
   json[prefix + "domid"] = or_null(reader::domain_of(commit));
 }
 
@@ -68,9 +61,10 @@ int run(Context& context, const BlameOptions& options) {
   const auto node = tree->find(place->path);
   if (!node) return report(context, node.error());
   if (!*node) {
-    return report(context, {reader::ReadError::Kind::kNotFound,
-                            options.path + " does not exist now; vxs log " + options.path +
-                                " shows who removed it"});
+    return report(context,
+                  {reader::ReadError::Kind::kNotFound,
+                   "cannot blame " + options.path + ": path does not exist; run 'vxs log " +
+                       options.path + "' to see whether it was removed"});
   }
   const auto nodes = reader::blame(*repository, *head, place->path);
   if (!nodes) return report(context, nodes.error());

@@ -54,16 +54,17 @@ reader::ReadResult<std::string> subject_of(const reader::Repository& repository,
   return record ? record->subject : commit->subject;
 }
 
-void write_conflict(Output& out, const reader::HistoryCommit& commit, const std::string& subject) {
-  write_entry_line(out, {commit, {}});
+void write_conflict(Output& out, const reader::HistoryCommit& commit, const std::string& subject,
+                    reader::VmLabels& labels) {
+  write_entry_line(out, commit, labels);
   out.write("\n");
   const auto cause = reader::conflict_cause(commit);
   if (!cause) return;
   out.write("          ");
-  out.write(Colour::kRed, describe_cause(*cause));
+  out.write(Colour::kRed, describe_cause(commit, *cause, labels));
   if (!subject.empty()) out.write(": " + subject);
   const reader::CommitConnection connection = reader::connection_of(commit);
-  out.write(fmt::format("\n          it began at Seq {}", commit.trailer("Base-Seq")));
+  out.write(fmt::format("\n          transaction started at #{}", commit.trailer("Base-Seq")));
   if (connection.id) out.write(fmt::format(", connection {}", *connection.id));
   if (!connection.peer.empty()) out.write(" (" + connection.peer + ")");
   out.write("\n");
@@ -95,7 +96,7 @@ int run(Context& context, const ConflictsOptions& options) {
       const auto cause = reader::conflict_cause(commit);
       const auto subject = subject_of(*repository, cause.value_or(reader::ConflictCause{}));
       if (!subject) return report(context, subject.error());
-      write_conflict(context.out, commit, *subject);
+      write_conflict(context.out, commit, *subject, labels);
     }
     context.out.end_of_item();
   }

@@ -70,11 +70,8 @@ std::int64_t known_until(const CommonOptions& common, const reader::CommitHead& 
 
 reader::ReadResult<store::ObjectId> find_moment(const reader::Repository& repository,
                                                 std::string_view moment) {
-  const auto parsed = reader::parse_moment(moment);
-  if (!parsed) {
-    const auto pin = repository.ref(store::pin_ref(moment));
-    return pin ? pin : tl::make_unexpected(parsed.error());
-  }
+  const auto parsed = reader::parse_revision(repository, moment);
+  if (!parsed) return tl::make_unexpected(parsed.error());
   return reader::resolve_moment(repository, *parsed);
 }
 
@@ -86,8 +83,8 @@ reader::ReadResult<void> say_if_folded(const reader::Repository& repository,
   if (!head) return tl::make_unexpected(head.error());
   if (head->folded && moment->seq < head->seq) {
     fmt::print(stderr,
-               "vxs: Seq {} to {} share one commit: this is the tree after Seq {}; vxs show {} "
-               "says what it did\n",
+               "vxs: #{} to #{} are squashed into one commit; using the tree after #{} (run "
+               "'vxs show {}' for the individual change)\n",
                head->first_seq, head->seq, head->seq, moment->seq);
   }
   return {};

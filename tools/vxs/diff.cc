@@ -1,6 +1,9 @@
 // vxs diff
 #include "store/history_reader/tree_diff.hh"
 
+#include <utility>
+
+#include "store/history_reader/main_line.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
@@ -15,12 +18,39 @@ reader::ReadResult<store::ObjectId> commit_at(const reader::Repository& reposito
   return say_if_folded(repository, *commit, moment).map([&] { return *commit; });
 }
 
+/// Rewrites the operands "A", "A PATH", "A..B" and "A..B PATH" as "A B PATH". An omitted revision
+/// is HEAD.
+reader::ReadResult<DiffOptions> expand_operands(const reader::Repository& repository,
+                                                DiffOptions options) {
+  if (const auto range = reader::split_range(options.from)) {
+    if (!options.path.empty()) {
+      return reader::bad_request("unexpected argument '" + options.path +
+                                 "': expected at most one path after a range");
+    }
+    options.path = options.to;
+    options.from = range->from;
+    options.to = range->to;
+  } else if (options.path.empty() && options.to.find_first_of("/:@") != std::string::npos) {
+    // A bare word is never taken as a path, so that a mistyped revision is reported as such.
+    const auto revision = reader::parse_revision(repository, options.to);
+    if (!revision && revision.error().kind == reader::ReadError::Kind::kUsage) {
+      std::swap(options.to, options.path);
+    }
+  }
+  if (options.from.empty()) options.from = "HEAD";
+  if (options.to.empty()) options.to = "HEAD";
+  return options;
+}
+
 }  // namespace
 
-int run(Context& context, const DiffOptions& options) {
-  if (options.starts) return diff_starts(context, options);
+int run(Context& context, const DiffOptions& given) {
+  if (given.starts) return diff_starts(context, given);
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
+  const auto expanded = expand_operands(*repository, given);
+  if (!expanded) return report(context, expanded.error());
+  const DiffOptions& options = *expanded;
   const auto older = commit_at(*repository, options.from);
   if (!older) return report(context, older.error());
   const auto newer = commit_at(*repository, options.to);
@@ -38,7 +68,7 @@ int run(Context& context, const DiffOptions& options) {
   if (!in_to) return report(context, in_to.error());
   if (!*in_from && !*in_to) {
     return report(context, {reader::ReadError::Kind::kNotFound,
-                            options.path + " is there at neither of the two moments"});
+                            options.path + " does not exist at either revision"});
   }
   const auto done = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
     if (context.json()) {

@@ -32,18 +32,20 @@ Json conflict_json(const reader::HistoryCommit& commit) {
 
 }  // namespace
 
-std::string describe_cause(const reader::ConflictCause& cause) {
-  std::string text = fmt::format("{} {} was no longer true: ", cause.request, cause.path);
-  if (!cause.seq) return text + "it is not known who changed it, the daemon was restarted since";
-  text += cause.domid ? fmt::format("dom{}", *cause.domid) : "a domain that is not known";
-  return text + fmt::format(" made Seq {}", *cause.seq);
+std::string describe_cause(const reader::HistoryCommit& failed, const reader::ConflictCause& cause,
+                           reader::VmLabels& labels) {
+  const std::string text = fmt::format("{} {} conflicts with ", cause.request, cause.path);
+  if (!cause.seq) return text + "an unknown change from before a daemon restart";
+  return text + fmt::format("#{} by {}", *cause.seq,
+                            cause.domid ? labels.of(failed, *cause.domid) : "an unknown domain");
 }
 
 std::string who_did(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+  if (!reader::domain_of(commit)) return "daemon";
   const reader::Retold retold(commit);
   const store::MessageParts& parts = retold.parts();
   if (parts.by_daemon || !parts.origin.command.empty()) return store::actor_of(parts);
-  return parts.origin.domid == 0 ? "kernel dom0" : labels.of(commit, parts.origin.domid);
+  return parts.origin.domid == 0 ? "dom0 kernel" : labels.of(commit, parts.origin.domid);
 }
 
 std::string process_of(const reader::CommitConnection& connection, std::string_view starter) {
@@ -55,15 +57,25 @@ std::string process_of(const reader::CommitConnection& connection, std::string_v
   return pid.empty() ? name : fmt::format("{}[{}]", name, pid);
 }
 
-void write_entry_line(Output& out, const reader::LogEntry& entry) {
-  const reader::HistoryCommit& commit = entry.commit;
+void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
+  if (lists_keys(commit)) {
+    const EntryWords words = entry_words(commit, labels);
+    out.write(Colour::kCyan, words.who);
+    out.write(words.vm.empty() ? ": " : ": " + words.vm + ' ');
+    out.write(words.is_error ? Colour::kRed : Colour::kNone, words.what);
+    return;
+  }
+  const std::size_t space = std::min(commit.subject.find(' '), commit.subject.size());
+  out.write(Colour::kCyan, commit.subject.substr(0, space));
+  out.write(commit.subject.substr(space));
+}
+
+void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   const Seq seq = commit.seq();
   out.write(Colour::kYellow, fmt::format("{:>8}", seq == 0 ? "-" : std::to_string(seq)));
   out.write(Colour::kDim, fmt::format("  {}  {}  ", reader::format_local_time(commit.time_us),
                                       commit.id.hex().substr(0, kShortId)));
-  const std::size_t space = std::min(commit.subject.find(' '), commit.subject.size());
-  out.write(Colour::kCyan, commit.subject.substr(0, space));
-  out.write(commit.subject.substr(space));
+  write_subject(out, commit, labels);
 }
 
 void write_listed(Output& out, const reader::HistoryCommit& commit) {

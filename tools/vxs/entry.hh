@@ -14,8 +14,8 @@
 
 namespace vxs::tools {
 
-/// Who did it: "xl", "vif-bridge" for the xenstore-write that it called, "web1/7", "kernel dom0",
-/// "daemon".
+/// Who did it: "xl", "vif-bridge" for the xenstore-write that it called, "web1 (dom7)", "dom0
+/// kernel", "daemon".
 [[nodiscard]] std::string who_did(const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
 /// "xl[7963]", and of an xenstore-write the script that called it, if `starter` (Started-By) says
@@ -24,10 +24,15 @@ namespace vxs::tools {
                                      std::string_view starter);
 
 /// "  1234  2026-11-22 07:24:05  1a2b3c4d5e  dom5 write …" without a newline.
-void write_entry_line(Output& out, const reader::LogEntry& entry);
+void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
-/// "READ /a was no longer true: dom3 made Seq 8", as far as it is known.
-[[nodiscard]] std::string describe_cause(const reader::ConflictCause& cause);
+/// Writes the commit's subject without a newline, or its keys and values if lists_keys() is true.
+void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
+
+/// "READ /a conflicts with #8 by dom3", as far as it is known.
+[[nodiscard]] std::string describe_cause(const reader::HistoryCommit& failed,
+                                         const reader::ConflictCause& cause,
+                                         reader::VmLabels& labels);
 
 /// One change on a line of its own, indented: "+" made, "-" removed, "~" another value, "p" other
 /// permissions.

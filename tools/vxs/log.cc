@@ -1,12 +1,16 @@
 // vxs log
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <functional>
+#include <memory>
 #include <vector>
 
 #include "protocol/path_glob.hh"
 #include "store/history/history_epochs.hh"
 #include "store/history_reader/change_log.hh"
 #include "store/history_reader/main_line.hh"
+#include "store/history_reader/whole_number.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/entry.hh"
 #include "tools/vxs/exit_code.hh"
@@ -33,19 +37,15 @@ class Log {
         terminal_(context.out, repository, options.commits),
         labels_(repository) {}
 
-  int newest_first() {
+  int list() {
     const auto head = options_.pin.empty() ? repository_.main_head()
                                            : repository_.ref(store::pin_ref(options_.pin));
     if (!head) return report(context_, head.error());
-    std::uint64_t shown = 0;
-    const auto done = walk(*head, filter_, [&](const auto& entry) {
-      print(entry);
-      ++shown;
-      return going() && (options_.limit == 0 || shown < options_.limit);
-    });
-    if (!done) return report(context_, done.error());
+    const auto shown = options_.reverse ? print_oldest_first(*head, filter_, options_.limit)
+                                        : print_newest_first(*head);
+    if (!shown) return report(context_, shown.error());
     if (error_) return report(context_, *error_);
-    return shown == 0 ? nothing() : kExitOk;
+    return *shown == 0 ? nothing() : kExitOk;
   }
 
   int follow() {
@@ -85,19 +85,51 @@ class Log {
     return done;
   }
 
+  /// Returns the number of entries printed.
+  reader::ReadResult<std::uint64_t> print_newest_first(const store::ObjectId& head) {
+    std::uint64_t shown = 0;
+    const auto done = walk(head, filter_, [&](const auto& entry) {
+      print(entry);
+      ++shown;
+      return going() && (options_.limit == 0 || shown < options_.limit);
+    });
+    return done.map([&] { return shown; });
+  }
+
+  /// Prints the newest `limit` entries (0: all) in chronological order and returns their number.
+  reader::ReadResult<std::uint64_t> print_oldest_first(const store::ObjectId& head,
+                                                       const reader::LogFilter& filter,
+                                                       std::uint64_t limit) {
+    // There may be millions, so ordinary commits are read again instead of being held in memory.
+    struct Match {
+      store::ObjectId id, merge;
+      std::unique_ptr<reader::HistoryCommit> record;  ///< part of a squashed or aggregate commit
+    };
+    std::vector<Match> matches;
+    const auto done = walk(head, filter, [&](const reader::LogEntry& entry) {
+      const reader::HistoryCommit& commit = entry.commit;
+      matches.push_back({commit.id, entry.merge,
+                         commit.fold ? std::make_unique<reader::HistoryCommit>(commit) : nullptr});
+      return limit == 0 || matches.size() < limit;
+    });
+    if (!done) return tl::make_unexpected(done.error());
+    for (auto match = matches.rbegin(); match != matches.rend() && going(); ++match) {
+      auto commit = match->record ? reader::ReadResult<reader::HistoryCommit>(*match->record)
+                                  : reader::read_commit(repository_, match->id);
+      if (!commit) return tl::make_unexpected(commit.error());
+      print({*std::move(commit), match->merge});
+    }
+    return matches.size();
+  }
+
   /// Prints what is new up to `head`, oldest first; the last `limit` only unless that is 0.
   bool catch_up(const store::ObjectId& head, reader::LogFilter& filter, std::uint64_t limit) {
-    std::vector<reader::LogEntry> entries;
-    const auto done = walk(head, filter, [&](const auto& entry) {
-      entries.push_back(entry);
-      return limit == 0 || entries.size() < limit;
-    });
+    const auto shown = print_oldest_first(head, filter, limit);
     const auto newest = reader::read_commit_head(repository_, head);
-    if (!done || !newest) {
-      error_ = done ? newest.error() : done.error();
+    if (!shown || !newest) {
+      error_ = shown ? newest.error() : shown.error();
       return false;
     }
-    std::for_each(entries.rbegin(), entries.rend(), [&](const auto& entry) { print(entry); });
     filter.after_seq = newest->seq;
     filter.since_us.reset();
     context_.out.flush();
@@ -113,10 +145,15 @@ class Log {
       }
       context_.out.write(json_line(*json));
     } else {
-      if (context_.out.is_terminal()) {
+      if (options_.oneline) {
+        const Seq seq = entry.commit.seq();
+        context_.out.write(Colour::kYellow, seq == 0 ? "- " : fmt::format("#{} ", seq));
+        write_subject(context_.out, entry.commit, labels_);
+        context_.out.write("\n");
+      } else if (context_.out.is_terminal()) {
         terminal_.write(entry);
       } else {
-        write_entry_line(context_.out, entry);
+        write_entry_line(context_.out, entry.commit, labels_);
         context_.out.write("\n");
       }
       if (options_.patch) print_changes(entry);
@@ -137,11 +174,11 @@ class Log {
   }
 
   int nothing() {
-    std::string text = "no commit matches";
-    if (!filter_.path.empty()) text += " at " + filter_.path;
+    std::string text = "no matching changes";
+    if (!filter_.path.empty()) text += " under " + filter_.path;
     const bool is_word = options_.paths.size() == 1 &&
                          options_.paths.front().find_first_of("/:@") == std::string::npos;
-    if (is_word) text += "; for what is in the home of a VM say " + options_.paths.front() + ":";
+    if (is_word) text += ", and no VM or pin is named '" + options_.paths.front() + "'";
     return report(context_, {reader::ReadError::Kind::kNotFound, text});
   }
 
@@ -168,9 +205,9 @@ reader::ReadResult<Place> find_pattern(const reader::Repository& repository,
     place.path += '/' + text.substr(colon + 1);
   }
   if (protocol::is_path_glob(place.path)) return place;
-  return reader::bad_request("\"" + text +
-                             "\" is no pattern: it begins with / or a VM's name and a colon, * "
-                             "stands for any part of a name, and ** for any names");
+  return reader::bad_request("invalid pattern '" + text +
+                             "': expected /PATH or VM:PATH, where * matches within one path "
+                             "component and ** matches any number of components");
 }
 
 reader::ReadResult<std::vector<Place>> find_places(const reader::Repository& repository,
@@ -194,18 +231,77 @@ reader::ReadResult<void> begin_with_pin(const reader::Repository& repository,
   constexpr std::int64_t kBeforePinUs = 600'000'000;
   if (pin.empty()) return {};
   const auto commit = repository.ref(store::pin_ref(pin));
-  if (!commit) return reader::not_found("there is no pin " + pin + ": vxs pins lists them");
+  if (!commit)
+    return reader::not_found("cannot find pin '" + pin + "'; run 'vxs pin list' to see all pins");
   const auto moment = reader::read_commit(repository, *commit);
   if (!moment) return tl::make_unexpected(moment.error());
   filter.since_us = std::max(filter.since_us.value_or(0), moment->time_us - kBeforePinUs);
   return {};
 }
 
+/// Sets `option` from an operand, unless an option or another operand has already set it.
+reader::ReadResult<void> set_once(std::string& option, const std::string& value,
+                                  std::string_view what, const std::string& operand) {
+  if (value.empty()) return {};
+  if (!option.empty()) {
+    return reader::bad_request(
+        fmt::format("unexpected argument '{}': the {} is already '{}'", operand, what, option));
+  }
+  option = value;
+  return {};
+}
+
+/// Applies one operand to `options`. It is the first of these that fits: -COUNT, a range, a
+/// sequence number, HEAD or a time, a VM, any other revision, a path.
+reader::ReadResult<void> apply_operand(const reader::Repository& repository,
+                                       const std::string& text, LogOptions& options) {
+  using Kind = reader::ReadError::Kind;
+  if (text.starts_with('-')) {
+    if (const auto count = reader::whole_number<std::uint64_t>(std::string_view(text).substr(1))) {
+      options.limit = *count;
+      return {};
+    }
+  }
+  const auto set_end = [&](const std::string& revision) {
+    return set_once(options.until, revision, "end of the range", text);
+  };
+  if (const auto range = reader::split_range(text)) {
+    return set_once(options.since, range->from, "start of the range", text).and_then([&] {
+      return set_end(range->to);
+    });
+  }
+  const auto plain = reader::parse_moment(text);
+  if (plain && plain->kind != reader::Moment::Kind::kCommit) return set_end(text);
+  const bool has_ancestry = text.find_first_of("^~") < text.find('@', 1);  // not of VM@REV
+  if (!text.starts_with('/') && !has_ancestry && text.find_first_of(":*") == std::string::npos) {
+    const auto vm = find_vm(repository, text);
+    if (vm) return set_once(options.vm, text, "VM", text);
+    const bool is_vm_syntax = text.find_first_of("#(") != std::string::npos;
+    if (is_vm_syntax || vm.error().kind == Kind::kUnreadable)
+      return tl::make_unexpected(vm.error());
+  }
+  const auto revision = reader::parse_revision(repository, text);
+  if (revision) return set_end(text);
+  if (revision.error().kind != Kind::kUsage ||
+      (has_ancestry && text.find_first_of("/:") == std::string::npos)) {
+    return tl::make_unexpected(revision.error());
+  }
+  options.paths.push_back(text);
+  return {};
+}
+
 }  // namespace
 
-int run(Context& context, const LogOptions& options) {
+int run(Context& context, const LogOptions& given) {
+  if (const auto valid = check_op(given.op); !valid) return report(context, valid.error());
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());
+  LogOptions options = given;
+  options.paths.clear();
+  for (const std::string& operand : given.paths) {
+    const auto applied = apply_operand(*repository, operand, options);
+    if (!applied) return report(context, applied.error());
+  }
   reader::LogFilter filter;
   if (const auto set = set_range(*repository, options.since, options.until, filter); !set) {
     return report(context, set.error());
@@ -232,7 +328,7 @@ int run(Context& context, const LogOptions& options) {
   filter.wants = match->keys();
   if (match->about()) narrow(filter, match->about()->from, match->about()->to);
   Log log(context, options, *repository, filter, *match);
-  return options.follow ? log.follow() : log.newest_first();
+  return options.follow ? log.follow() : log.list();
 }
 
 }  // namespace vxs::tools

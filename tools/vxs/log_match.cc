@@ -1,6 +1,10 @@
 #include "tools/vxs/log_match.hh"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
+#include <array>
 
 #include "protocol/escape.hh"
 #include "protocol/path_glob.hh"
@@ -21,7 +25,53 @@ bool is_number(std::string_view text) {
   return text.find_first_not_of("0123456789") == std::string_view::npos;
 }
 
+/// Uses POSIX regular expressions because std::regex can overflow the stack on long values.
+reader::ReadResult<std::shared_ptr<regex_t>> compile_grep(const LogOptions& options) {
+  auto regex = std::make_unique<regex_t>();
+  const int flags = REG_EXTENDED | REG_NOSUB | (options.ignore_case ? REG_ICASE : 0);
+  if (const int error = regcomp(regex.get(), options.grep.c_str(), flags); error != 0) {
+    std::array<char, 128> cause{};
+    regerror(error, regex.get(), cause.data(), cause.size());
+    return reader::bad_request(
+        fmt::format("invalid regular expression '{}': {}", options.grep, cause.data()));
+  }
+  return std::shared_ptr<regex_t>(regex.release(), [](regex_t* compiled) {
+    regfree(compiled);
+    std::default_delete<regex_t>()(compiled);
+  });
+}
+
 }  // namespace
+
+reader::ReadResult<void> check_op(std::string_view op) {
+  // Each valid value, and the words that users are likely to try instead.
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 12> kOps{{
+      {"create", " add new mkdir created "},
+      {"write", " set put update modify change "},
+      {"rm", " delete deleted del remove removed unlink "},
+      {"perms", " perm permissions chmod setperms set_perms "},
+      {"introduced", " introduce start started "},
+      {"shutdown", " crash crashed stop stopped reboot "},
+      {"resumed", " resume "},
+      {"uuid-changed", " uuid "},
+      {"released", " release destroy destroyed "},
+      {"snapshot", ""},
+      {"gap", ""},
+      {"split", ""},
+  }};
+  if (op.empty()) return {};
+  std::vector<std::string_view> names;
+  std::string hint;
+  for (const auto& [name, synonyms] : kOps) {
+    if (name == op) return {};
+    names.push_back(name);
+    if (synonyms.find(fmt::format(" {} ", op)) != std::string_view::npos) {
+      hint = fmt::format("; did you mean '{}'?", name);
+    }
+  }
+  return reader::bad_request(fmt::format("invalid operation '{}': expected one of {}{}", op,
+                                         fmt::join(names, ", "), hint));
+}
 
 reader::ReadResult<LogMatch> LogMatch::make(const reader::Repository& repository,
                                             const LogOptions& options, std::vector<Place> places) {
@@ -30,6 +80,11 @@ reader::ReadResult<LogMatch> LogMatch::make(const reader::Repository& repository
   match.op_ = options.op;
   match.value_ = protocol::escaped(options.value);
   match.by_ = protocol::escaped(options.by);
+  if (!options.grep.empty()) {
+    auto grep = compile_grep(options);
+    if (!grep) return tl::make_unexpected(grep.error());
+    match.grep_ = *std::move(grep);
+  }
   if (!options.vm.empty()) {
     const auto vm = find_vm(repository, options.vm);
     if (!vm) return tl::make_unexpected(vm.error());
@@ -70,6 +125,32 @@ reader::ReadResult<bool> LogMatch::is_about(const reader::HistoryCommit& commit)
   if (found || said.complete || commit.fold) return found;
   const auto done = commit_changes(*repository_, commit, "/", [&](const auto& change) {
     found = concerns(change.path, domid);
+    return !found;
+  });
+  if (!done) return tl::make_unexpected(done.error());
+  return found;
+}
+
+reader::ReadResult<bool> LogMatch::matches_grep(const reader::HistoryCommit& commit) const {
+  if (!grep_) return true;
+  const auto search = [this](const std::string& text) {
+    return regexec(grep_.get(), text.c_str(), 0, nullptr, 0) == 0;
+  };
+  if (search(commit.subject)) return true;
+  const reader::CommitRequests listed = reader::requests_of(commit);
+  bool is_complete = listed.complete;
+  for (const reader::CommitRequest& request : listed.requests) {
+    const std::string& value = request.outcome;
+    const bool is_quoted = value.size() >= 2 && value.starts_with('"') && value.ends_with('"');
+    if (search(request.path) || search(is_quoted ? value.substr(1, value.size() - 2) : value)) {
+      return true;
+    }
+    is_complete = is_complete && !value.ends_with(kCut);
+  }
+  if (is_complete || commit.fold) return false;
+  bool found = false;
+  const auto done = commit_changes(*repository_, commit, "/", [&](const auto& change) {
+    found = search(change.path) || search(protocol::escaped(change.new_value.value_or("")));
     return !found;
   });
   if (!done) return tl::make_unexpected(done.error());
@@ -147,6 +228,7 @@ std::vector<store::KeyTest> LogMatch::keys() const {
 reader::ReadResult<bool> LogMatch::matches(const reader::HistoryCommit& commit) const {
   if (!is_by(commit)) return false;
   if (const auto about = is_about(commit); !about || !*about) return about;
+  if (const auto found = matches_grep(commit); !found || !*found) return found;
   if (op_.empty() && value_.empty() && places_.empty()) return true;
   const reader::CommitRequests said = reader::requests_of(commit);
   bool is_certain = said.complete;

@@ -2,6 +2,9 @@
 // patterns.
 #pragma once
 
+#include <regex.h>
+
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -14,10 +17,13 @@
 
 namespace vxs::tools {
 
+/// Validates the value of --op; "" is valid. Errors: kUsage, listing the valid values.
+[[nodiscard]] reader::ReadResult<void> check_op(std::string_view op);
+
 class LogMatch {
  public:
   /// `places`: paths or patterns (protocol/path_glob.hh), of which one has to fit; none: all do.
-  /// Errors: as find_vm().
+  /// Errors: as find_vm(); kUsage for an invalid --grep.
   [[nodiscard]] static reader::ReadResult<LogMatch> make(const reader::Repository& repository,
                                                          const LogOptions& options,
                                                          std::vector<Place> places);
@@ -39,12 +45,15 @@ class LogMatch {
   [[nodiscard]] bool may_be_about(const store::CommitKey& key) const;
   /// Whether the commit is about the VM of --vm, or there is none.
   [[nodiscard]] reader::ReadResult<bool> is_about(const reader::HistoryCommit& commit) const;
+  /// Whether --grep matches the subject, or the path or new value of a changed node.
+  [[nodiscard]] reader::ReadResult<bool> matches_grep(const reader::HistoryCommit& commit) const;
   [[nodiscard]] bool is_at(std::string_view path, Seq seq) const;
 
   const reader::Repository* repository_;
   std::vector<Place> places_;
   std::string by_, op_, value_;
   std::optional<reader::VmLife> by_vm_, about_;
+  std::shared_ptr<regex_t> grep_;  ///< null without --grep
 };
 
 }  // namespace vxs::tools

@@ -1,5 +1,7 @@
 #include "tools/vxs/options.hh"
 
+#include <cstdlib>
+#include <ctime>
 #include <iostream>
 
 #include <CLI/CLI.hpp>
@@ -30,6 +32,13 @@ void add_common(CLI::App& app, CommonOptions& common, std::string& colour) {
   app.add_option("--color", colour, "Colours: auto, always or never (default: auto)")
       ->type_name("WHEN")
       ->check(CLI::IsMember({"auto", "always", "never"}));
+  app.add_flag_callback(
+      "--utc",
+      [] {
+        setenv("TZ", "UTC0", 1);
+        tzset();
+      },
+      "Print and interpret times in UTC");
   app.add_flag("--json", common.json, "Print one JSON object per line");
 }
 
@@ -64,60 +73,93 @@ struct Parsed {
 };
 
 void add_log(CLI::App& app, Parsed& parsed) {
-  CLI::App* log = app.add_subcommand("log", "Who changed what, newest first");
-  log->add_option("PATH|GLOB", parsed.log.paths,
-                  "Only changes at or below these Xenstore paths, or that fit a pattern");
-  log->add_flag("-p,--patch", parsed.log.patch, "Print the values and permissions changed");
-  log->add_option("--since", parsed.log.since, "Only what happened after this moment")
-      ->type_name("MOMENT");
-  log->add_option("--until", parsed.log.until, "Only what happened up to this moment")
-      ->type_name("MOMENT");
-  log->add_option("--by", parsed.log.by, "Only what this command, process or VM did")
+  CLI::App* log = app.add_subcommand("log", "List changes, newest first");
+  log->add_option("FILTER", parsed.log.paths,
+                  "Select a path, glob, VM, range (A..B) or last revision to show");
+  log->add_flag("-p,--patch", parsed.log.patch, "Show the changed values and permissions");
+  log->add_option("--since", parsed.log.since, "Show changes after this revision or time")
+      ->type_name("REV");
+  log->add_option("--until", parsed.log.until, "Show changes up to this revision or time")
+      ->type_name("REV");
+  log->add_option("--by", parsed.log.by, "Show changes made by this command, process or VM")
       ->type_name("COMMAND|PID|VM");
-  log->add_option("--domain", parsed.log.domain, "Only changes made by this domain")
+  log->add_option("--domain", parsed.log.domain, "Show changes made by this domain")
       ->type_name("VM");
-  log->add_option("--vm", parsed.log.vm,
-                  "Only what is about this VM: its nodes, its devices, its life")
+  log->add_option("--vm", parsed.log.vm, "Show this VM's nodes, devices and domain events")
       ->type_name("VM");
   log->add_option("--op", parsed.log.op,
-                  "Only create, write, rm or perms; or introduced, shutdown, resumed, "
-                  "uuid-changed, released")
+                  "Show one operation (create, write, rm, perms), domain event (introduced, "
+                  "shutdown, resumed, uuid-changed, released) or internal commit type (snapshot, "
+                  "gap, split)")
       ->type_name("OP");
-  log->add_option("--value", parsed.log.value, "Only values that have this text in them")
+  log->add_option("--value", parsed.log.value, "Show changes whose new value contains TEXT")
       ->type_name("TEXT");
-  log->add_flag("--commits", parsed.log.commits, "On a terminal: print commit ids, too");
-  log->add_option("-n,--limit", parsed.log.limit, "Stop after so many entries")->type_name("COUNT");
-  log->add_option("--pin", parsed.log.pin, "Only what this pin keeps")->type_name("NAME");
-  log->add_flag("--follow", parsed.log.follow, "Wait for new changes and print them");
+  log->add_option("--grep", parsed.log.grep,
+                  "Search subjects, paths and new values with an extended regular expression")
+      ->type_name("REGEX");
+  log->add_flag("-i,--ignore-case", parsed.log.ignore_case, "Ignore case in --grep");
+  log->add_flag("--commits", parsed.log.commits, "Show commit IDs on a terminal too");
+  log->add_flag("--oneline", parsed.log.oneline, "Show only sequence numbers and subjects");
+  log->add_flag("--reverse", parsed.log.reverse, "Show the oldest change first");
+  log->add_option("-n,--limit", parsed.log.limit, "Show only the newest COUNT changes (or -COUNT)")
+      ->type_name("COUNT");
+  log->add_option("--pin", parsed.log.pin, "Show the changes that this pin retains")
+      ->type_name("NAME");
+  log->add_flag("-f,--follow", parsed.log.follow, "Keep printing new changes as they happen");
+  log->footer(
+      "Examples:\n"
+      "  vxs log -5\n"
+      "  vxs log web1 --since '1 hour ago'\n"
+      "  vxs log -p 80..HEAD /tool\n"
+      "  vxs log -i --grep 'bridge|hotplug'\n"
+      "  vxs log -f 'web1:device/*/*/state'");
 }
 
 void add_moment_commands(CLI::App& app, Parsed& parsed) {
-  CLI::App* show = app.add_subcommand("show", "One commit with everything it changed");
-  show->add_option("SEQ|COMMIT", parsed.show.commit, "A Seq or a commit id")->required();
+  CLI::App* show = app.add_subcommand("show", "Show a commit and its changes");
+  show->add_option("REV", parsed.show.commit, "Revision to show (default: HEAD)");
+  show->footer(
+      "Examples:\n"
+      "  vxs show\n"
+      "  vxs show 83\n"
+      "  vxs show HEAD~2");
 
-  CLI::App* at = app.add_subcommand("at", "The tree as it was at a moment");
-  at->add_option("MOMENT", parsed.at.moment, "Seq, commit, age or time")->required();
+  CLI::App* at = app.add_subcommand("at", "Read or list nodes at a past revision");
+  at->add_option("REV", parsed.at.moment, "Sequence number, commit, pin or time")->required();
   at->add_option("ACTION", parsed.at_action, "ls or read")
       ->required()
       ->check(CLI::IsMember({"ls", "read"}));
   at->add_option("PATH", parsed.at.path, "Xenstore path")->required();
-  at->add_flag("--raw", parsed.at.raw, "read: print exactly the value's bytes");
-  at->add_flag("-p,--permissions", parsed.at.permissions, "ls: print permissions too");
-  at->add_option("--depth", parsed.at.depth, "ls: only so many levels below PATH")
+  at->add_flag("--raw", parsed.at.raw, "Print the value without escaping or a newline (read)");
+  at->add_flag("-p,--permissions", parsed.at.permissions, "Show permissions (ls)");
+  at->add_option("--depth", parsed.at.depth, "Descend at most COUNT levels (ls)")
       ->type_name("COUNT");
+  at->footer(
+      "Examples:\n"
+      "  vxs at '10 minutes ago' ls web1:device\n"
+      "  vxs at 83^ read /local/domain/1/name");
 
-  CLI::App* diff = app.add_subcommand("diff", "What changed between two moments, or two starts");
-  diff->add_option("A", parsed.diff.from, "The older moment")->required();
-  diff->add_option("B", parsed.diff.to, "The newer moment")->required();
-  CLI::Option* const path =
-      diff->add_option("PATH", parsed.diff.path, "Only at or below this Xenstore path");
+  CLI::App* diff = app.add_subcommand("diff", "Compare two revisions or two VM starts");
+  diff->add_option("A", parsed.diff.from, "Old revision, or a range A..B")->required();
+  CLI::Option* const to = diff->add_option("B", parsed.diff.to, "New revision (default: HEAD)");
+  CLI::Option* const path = diff->add_option("PATH", parsed.diff.path, "Compare only this subtree");
   diff->add_flag("--starts", parsed.diff.starts,
-                 "A and B are VMs, one that started and one that did not: how their starts differ")
+                 "Compare the starts of VMs A and B, such as a good and a failed one")
+      ->needs(to)
       ->excludes(path);
+  diff->footer(
+      "Examples:\n"
+      "  vxs diff HEAD~3\n"
+      "  vxs diff 10..20\n"
+      "  vxs diff yesterday /tool\n"
+      "  vxs diff --starts web1 mail1");
 
-  CLI::App* blame =
-      app.add_subcommand("blame", "The commit that last changed each node at or below a path");
+  CLI::App* blame = app.add_subcommand("blame", "Show who last changed each node in a subtree");
   blame->add_option("PATH", parsed.blame.path, "Xenstore path")->required();
+  blame->footer(
+      "Examples:\n"
+      "  vxs blame /local/domain/0/backend/vif/1/0\n"
+      "  vxs blame web1:memory/target");
 }
 
 void add_other_commands(CLI::App& app, Parsed& parsed) {

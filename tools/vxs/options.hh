@@ -28,9 +28,11 @@ struct LogOptions {
   std::string by, op, value;  ///< "": any
   std::uint64_t limit = 0;    ///< 0: no limit
   std::string pin;            ///< what this pin keeps; "": all
+  std::string grep;           ///< a POSIX extended regular expression; "": any
+  bool ignore_case = false, reverse = false, oneline = false;
 };
 struct ShowOptions {
-  std::string commit;
+  std::string commit = "HEAD";
 };
 struct AtOptions {
   std::string moment, path;

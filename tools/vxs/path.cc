@@ -19,7 +19,9 @@ int run(Context& context, const PathOptions& options) {
   const auto tree = tree_at(*repository, *commit, *place);
   if (!tree) return report(context, tree.error());
   if (tree->root().is_null()) {
-    return report(context, {reader::ReadError::Kind::kNotFound, options.path + " was not there"});
+    return report(context,
+                  {reader::ReadError::Kind::kNotFound,
+                   "cannot locate " + options.path + ": the VM does not exist at this revision"});
   }
   const auto trace = reader::trace_path(*repository, reader::TracedPath(path), tree->root());
   if (!trace) return report(context, trace.error());

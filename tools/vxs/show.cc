@@ -23,7 +23,7 @@ struct Wanted {
 
 reader::ReadResult<Wanted> find_commit(const reader::Repository& repository,
                                        const std::string& text) {
-  const auto moment = reader::parse_moment(text);
+  const auto moment = reader::parse_revision(repository, text);
   if (!moment) return tl::make_unexpected(moment.error());
   const bool by_seq = moment->kind == reader::Moment::Kind::kSeq;
   const auto id = by_seq ? reader::find_seq(repository, moment->seq)
@@ -66,7 +66,7 @@ reader::ReadResult<void> add_starter(const reader::Repository& repository,
   return {};
 }
 
-void write_header(Output& out, const reader::LogEntry& entry) {
+void write_header(Output& out, const reader::LogEntry& entry, reader::VmLabels& labels) {
   const reader::HistoryCommit& commit = entry.commit;
   out.write(Colour::kYellow, "commit " + commit.id.hex());
   out.write("\n");
@@ -76,12 +76,12 @@ void write_header(Output& out, const reader::LogEntry& entry) {
     out.write(std::string(value) + "\n");
   };
   if (commit.fold) {
-    const std::string range = fmt::format("{}..{}", commit.fold->first, commit.fold->last);
+    const std::string range = fmt::format("#{} to #{}", commit.fold->first, commit.fold->last);
     if (commit.fold->is_summary) {
-      field("Summary", "the last of what dom" + std::string(commit.trailer("Domain")) +
-                           " did to a node within Seq " + range);
+      field("Aggregated",
+            "last change to this node by " + who_did(commit, labels) + " from " + range);
     } else {
-      field("Folded", "one of Seq " + range + ", which share this commit");
+      field("Squashed", "this commit contains " + range);
     }
   }
   field("Time", reader::format_local_time(commit.time_us));
@@ -94,7 +94,8 @@ void write_header(Output& out, const reader::LogEntry& entry) {
   out.write(Colour::kBold, commit.subject);
   out.write("\n\n");
   if (const auto cause = reader::conflict_cause(commit)) {
-    out.write(fmt::format("    failed: {}\n    it would have changed:\n", describe_cause(*cause)));
+    out.write(fmt::format("    transaction failed: {}\n    discarded changes:\n",
+                          describe_cause(commit, *cause, labels)));
   }
 }
 
@@ -110,14 +111,14 @@ int run(Context& context, const ShowOptions& options) {
   if (const auto added = add_starter(*repository, entry->commit); !added) {
     return report(context, added.error());
   }
+  reader::VmLabels labels(*repository);
   if (context.json()) {
-    reader::VmLabels labels(*repository);
     const auto json = entry_json(*repository, *entry, labels, true);
     if (!json) return report(context, json.error());
     context.out.write(json_line(*json));
     return kExitOk;
   }
-  write_header(context.out, *entry);
+  write_header(context.out, *entry, labels);
   if (entry->commit.fold) {
     write_listed(context.out, entry->commit);
     return kExitOk;

@@ -10,7 +10,7 @@ reader::ReadResult<Since> parse_since(const reader::Repository& repository,
                                       const std::string& text) {
   Since since;
   if (text.empty()) return since;
-  const auto moment = reader::parse_moment(text);
+  const auto moment = reader::parse_revision(repository, text);
   if (!moment) return tl::make_unexpected(moment.error());
   if (moment->kind == reader::Moment::Kind::kTime) {
     since.time_us = moment->from_us;
@@ -33,7 +33,7 @@ reader::ReadResult<void> set_range(const reader::Repository& repository, const s
   filter.since_us = begin->time_us;
   filter.after_seq = begin->seq;
   if (until.empty()) return {};
-  const auto moment = reader::parse_moment(until);
+  const auto moment = reader::parse_revision(repository, until);
   if (!moment) return tl::make_unexpected(moment.error());
   if (moment->kind == reader::Moment::Kind::kTime) {
     filter.until_us = moment->to_us;

@@ -12,7 +12,8 @@ namespace {
 constexpr std::size_t kDate = 10;          // "2026-12-19"
 constexpr std::size_t kMilliseconds = 23;  // "2026-12-19 22:35:32.237"
 constexpr std::size_t kWho = 14;
-constexpr std::size_t kVm = 12;
+constexpr std::size_t kVm = 14;
+constexpr std::size_t kKeyIndent = 23;  // keys line up with the author
 
 }  // namespace
 
@@ -46,8 +47,18 @@ void TerminalLog::write(const reader::LogEntry& entry) {
   if (with_commits_) line.write(Colour::kDim, commit.id.hex().substr(0, 10) + "  ");
   line.write(Colour::kCyan, fmt::format("{:<{}} ", words.who, kWho));
   line.write(Colour::kGreen, fmt::format("{:<{}} ", words.vm, kVm));
-  line.write(Colour::kNone, words.what);
+  const Colour colour = words.is_error ? Colour::kRed : Colour::kNone;
+  if (words.is_error) line.write(colour, "ERROR ");
+  line.write(colour, words.keys.empty() ? words.what : words.heading);
   out_.write("\n");
+  for (const std::string& key : words.keys) {
+    if (words.is_error) {  // wrap rather than truncate the message
+      out_.write(colour, std::string(kKeyIndent, ' ') + key);
+    } else {
+      Line(out_).write(colour, std::string(kKeyIndent, ' ') + key);
+    }
+    out_.write("\n");
+  }
   last_time_ = std::move(time);
 }
 

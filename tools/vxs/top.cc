@@ -33,7 +33,7 @@ std::string writer_of(const reader::HistoryCommit& commit) {
   if (!connection.command.empty()) {
     return '.' + on_one_line(process_of(connection, commit.trailer("Started-By")));
   }
-  if (*domid == 0) return ".kernel dom0";
+  if (*domid == 0) return ".dom0 kernel";
   return fmt::format("{}#{}", *domid, commit.trailer("Incarnation"));
 }
 
@@ -175,11 +175,12 @@ class Top {
   }
 
   void print_head() {
-    context_.out.write(fmt::format("{} changes from {} to {}\n", changes_,
-                                   to_millisecond(first_us_), to_millisecond(last_us_)));
+    context_.out.write(fmt::format("{} change{} from {} to {}\n", changes_,
+                                   changes_ == 1 ? "" : "s", to_millisecond(first_us_),
+                                   to_millisecond(last_us_)));
     Line(context_.out)
-        .write(Colour::kBold, by_path_ ? " changes    in 1 s  path and who wrote it most"
-                                       : " changes    in 1 s  who                   mostly");
+        .write(Colour::kBold, by_path_ ? " CHANGES    PEAK/S  PATH                  TOP WRITER"
+                                       : " CHANGES    PEAK/S  WRITER                TOP PATH");
     context_.out.write("\n");
   }
 
@@ -231,7 +232,7 @@ int run(Context& context, const TopOptions& options) {
   Top top(context, options, *repository);
   if (const auto done = top.count(); !done) return report(context, done.error());
   if (top.empty()) {
-    return report(context, {reader::ReadError::Kind::kNotFound, "nobody wrote anything then"});
+    return report(context, {reader::ReadError::Kind::kNotFound, "no writes found in this range"});
   }
   const auto done = top.print();
   return done ? kExitOk : report(context, done.error());

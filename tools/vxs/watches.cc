@@ -93,7 +93,7 @@ void add_names(std::vector<Watcher>& watchers, xs_handle* store) {
       continue;
     }
     if (watcher.domid == 0) {
-      watcher.who = "kernel dom0";
+      watcher.who = "dom0 kernel";
       continue;
     }
     const auto [name, is_new] = names.try_emplace(watcher.domid);
