@@ -338,7 +338,7 @@ const std::string& VmLabels::name(const HistoryCommit& commit, DomId domid) {
 
 std::string VmLabels::of(const HistoryCommit& commit, DomId domid) {
   const std::string& known = name(commit, domid);
-  return known.empty() ? fmt::format("dom{}", domid) : fmt::format("{} (dom{})", known, domid);
+  return known.empty() ? fmt::format("dom{}", domid) : fmt::format("{}/{}", known, domid);
 }
 
 std::string VmLabels::path(const HistoryCommit& commit, std::string_view path) {

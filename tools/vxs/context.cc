@@ -12,7 +12,6 @@
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/env.hh"
-#include "store/history/history_epochs.hh"
 #include "store/history_reader/main_line.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/permission.hh"
@@ -83,8 +82,8 @@ reader::ReadResult<void> say_if_folded(const reader::Repository& repository,
   if (!head) return tl::make_unexpected(head.error());
   if (head->folded && moment->seq < head->seq) {
     fmt::print(stderr,
-               "vxs: #{} to #{} are squashed into one commit; using the tree after #{} (run "
-               "'vxs show {}' for the individual change)\n",
+               "vxs: Seq {} to {} share one commit: this is the tree after Seq {}; vxs show {} "
+               "says what it did\n",
                head->first_seq, head->seq, head->seq, moment->seq);
   }
   return {};

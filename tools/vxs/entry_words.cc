@@ -74,19 +74,22 @@ bool should_list_keys(const reader::Retold& retold, const Deed& deed) {
          std::ranges::count(parts.changes, false, &store::ShownChange::implicit) <= kMaxListedKeys;
 }
 
-/// The value of a change. Commit messages truncate values, so error messages come from the tree.
+/// Formats a value for display after its key: "=4", or " 3→4" if it replaced a non-empty value.
+/// Commit messages truncate values, so error messages are read from the tree.
 std::string value_text(const reader::Repository& repository, const reader::HistoryCommit& commit,
                        const store::ShownChange& change) {
   if (!commit.fold && reports_error(change) && change.value.ends_with(store::kEllipsis)) {
     const reader::TreeView tree(repository, commit.tree);
     if (const auto node = tree.find(change.path); node && *node) {
       if (const auto value = tree.value(**node)) {
-        return display_value(value->substr(0, kMaxErrorLength)) +
+        return '=' + display_value(value->substr(0, kMaxErrorLength)) +
                std::string(value->size() > kMaxErrorLength ? store::kEllipsis : "");
       }
     }
   }
-  return std::string(change.value);
+  const std::string_view value = store::new_value(change);
+  const bool had_value = value.size() < change.value.size() && !change.value.starts_with(R"("")");
+  return had_value || !sets_value(change) ? ' ' + change.value : '=' + std::string(value);
 }
 
 /// Fills in `words` for a commit whose keys are listed. Keys are relative to the device if they all
@@ -116,7 +119,7 @@ void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& p
     std::string text = one_device ? std::string(deed.key) : labels.path(commit, change.path);
     if (!sets_value(change)) text.insert(0, verb(change.kind));
     if (change.kind != store::ChangeKind::kRemove) {
-      text += (sets_value(change) ? '=' : ' ') + value_text(labels.repository(), commit, change);
+      text += value_text(labels.repository(), commit, change);
     }
     words.keys.push_back(std::move(text));
     words.is_error = words.is_error || reports_error(change);
