@@ -315,7 +315,7 @@ ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now, st
   }
   Finder finder(repository, now, *wanted);
   if (!wanted->moment.empty()) {
-    const auto moment = parse_moment(wanted->moment);
+    const auto moment = parse_revision(repository, wanted->moment);
     if (!moment) return tl::make_unexpected(moment.error());
     const auto commit = resolve_moment(repository, *moment);
     if (!commit) return tl::make_unexpected(commit.error());

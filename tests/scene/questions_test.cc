@@ -53,7 +53,7 @@ TEST(Questions, WhenDidVif0ConnectAndHowLongWasEachStep) {
 TEST(Questions, WhyDidTheTransactionOfXenopsdFail) {
   const std::string out = ask({"conflicts"});
   EXPECT_THAT(out, HasSubstr("xenopsd"));
-  EXPECT_THAT(out, HasSubstr("READ /tool/pool/master was no longer true"));
+  EXPECT_THAT(out, HasSubstr("READ /tool/pool/master conflicts with #"));
   EXPECT_THAT(out, HasSubstr("xl: write /tool/pool/master host1→host2"));
 }
 

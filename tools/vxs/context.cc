@@ -12,7 +12,6 @@
 #include "protocol/escape.hh"
 #include "protocol/path.hh"
 #include "store/env.hh"
-#include "store/history/history_epochs.hh"
 #include "store/history_reader/main_line.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/permission.hh"
@@ -70,11 +69,8 @@ std::int64_t known_until(const CommonOptions& common, const reader::CommitHead& 
 
 reader::ReadResult<store::ObjectId> find_moment(const reader::Repository& repository,
                                                 std::string_view moment) {
-  const auto parsed = reader::parse_moment(moment);
-  if (!parsed) {
-    const auto pin = repository.ref(store::pin_ref(moment));
-    return pin ? pin : tl::make_unexpected(parsed.error());
-  }
+  const auto parsed = reader::parse_revision(repository, moment);
+  if (!parsed) return tl::make_unexpected(parsed.error());
   return reader::resolve_moment(repository, *parsed);
 }
 
