@@ -48,7 +48,7 @@ tl::expected<std::uint64_t, Error> parse_decimal(std::string_view text,
   for (const char c : text) {
     if (!is_digit(c)) return tl::unexpected(Error::kInval);
     const auto digit = static_cast<std::uint64_t>(c - '0');
-    // value * 10 + digit <= max, without the overflow.
+    // Check value * 10 + digit <= max without overflowing.
     if (digit > max || value > (max - digit) / 10) return tl::unexpected(Error::kInval);
     value = value * 10 + digit;
   }

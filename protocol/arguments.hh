@@ -1,6 +1,5 @@
-// How a request's payload is cut into arguments, and the numbers in them
-// (conformance B0.7, B6, B9, B14, B18, L17). Pure; all results are views into
-// the payload given.
+// Splits request payloads into arguments and parses numeric arguments (conformance B0.7, B6, B9,
+// B14, B18, L17). All functions are pure. Returned strings are views into the payload.
 #pragma once
 
 #include <array>
@@ -16,33 +15,32 @@
 
 namespace vxs::protocol {
 
-/// The "one argument" form (B0.7): a payload with exactly one NUL, at its end.
-/// The result is without the NUL and may be empty ("\0" is one empty argument).
-/// Errors: kInval for an empty payload, a missing NUL, a NUL anywhere else.
+/// Parses a payload that consists of a single NUL-terminated argument (B0.7). Returns the argument
+/// without the NUL; it may be empty ("\0" is one empty argument). Errors: kInval if the payload is
+/// empty, does not end with a NUL or contains another NUL.
 [[nodiscard]] tl::expected<std::string_view, Error> one_argument(std::string_view payload) noexcept;
 
-/// A first string and everything behind its NUL, as WRITE and SET_PERMS have it.
+/// The first string of a payload and the bytes after its NUL, as used by WRITE and SET_PERMS.
 struct FirstAndRest {
   std::string_view first;
   std::string_view rest;
 };
 
-/// Cuts at the first NUL (B2, B8.1). Errors: kInval if there is none.
+/// Splits `payload` at the first NUL (B2, B8.1). Errors: kInval if it contains no NUL.
 [[nodiscard]] tl::expected<FirstAndRest, Error> split_first(std::string_view payload) noexcept;
 
-/// The number of NUL-terminated strings in `payload`, which is the number of
-/// its NULs: bytes after the last NUL are no string (B0.7).
+/// Returns the number of NUL-terminated strings in `payload`. Bytes after the last NUL do not count
+/// as a string (B0.7).
 [[nodiscard]] std::size_t count_strings(std::string_view payload) noexcept;
 
-/// Fills `out` with the first strings of `payload`, at most out.size(), and
-/// returns the number of strings the *whole* payload has, like count_strings.
+/// Stores up to out.size() leading strings of `payload` in `out`. Returns the total number of
+/// strings in the payload, as count_strings() does.
 std::size_t split_strings(std::string_view payload, std::span<std::string_view> out) noexcept;
 
-/// The strings of a message that has at most N of them. `count` is the number
-/// of strings that came, also when that is more than N, so the message decides:
-/// `count == 2` where too many are an error (DIRECTORY_PART, WATCH, UNWATCH,
-/// SET_TARGET, SET_FEATURE), `count >= 3` where they are ignored (INTRODUCE,
-/// L17). Bytes after the last NUL are ignored.
+/// The first N strings of a payload. `count` is the total number of strings and may exceed N, so
+/// that each handler can apply its own rule: `count == 2` if extra arguments are an error
+/// (DIRECTORY_PART, WATCH, UNWATCH, SET_TARGET, SET_FEATURE), `count >= 3` if they are ignored
+/// (INTRODUCE, L17). Bytes after the last NUL are ignored.
 template <std::size_t N>
 struct Strings {
   std::array<std::string_view, N> at;
@@ -55,35 +53,35 @@ template <std::size_t N>
   return result;
 }
 
-/// Digits and nothing else, at most `max`; leading zeros are fine.
-/// Errors: kInval for an empty text, any other character, a value over `max`.
+/// Parses an unsigned decimal number. Leading zeros are allowed. Errors: kInval if `text` is empty,
+/// contains a non-digit or exceeds `max`.
 [[nodiscard]] tl::expected<std::uint64_t, Error> parse_decimal(std::string_view text,
                                                                std::uint64_t max) noexcept;
 
-/// What an empty domid argument means.
+/// Selects how parse_domid() treats an empty argument.
 enum class EmptyDomId : std::uint8_t {
   kReject,
-  /// GET_DOMAIN_PATH and GET_FEATURE take it as domain 0 (B18, B19).
+  /// Treat it as domain 0, as GET_DOMAIN_PATH and GET_FEATURE do (B18, B19).
   kIsZero,
 };
 
-/// A domid argument: decimal, 0..65535, leading zeros allowed (B14, B18, L18).
-/// Errors: kInval for anything else.
+/// Parses a decimal domid in the range 0..65535. Leading zeros are allowed (B14, B18, L18). Errors:
+/// kInval for any other input.
 [[nodiscard]] tl::expected<DomId, Error> parse_domid(std::string_view text,
                                                      EmptyDomId empty) noexcept;
 
-/// A number as atoi reads it: white space, a sign, digits, and whatever follows
-/// is ignored; no digits at all are 0. Values beyond the type end at its limits.
+/// Parses a number like atoi(): optional white space, an optional sign, then digits. Trailing
+/// characters are ignored. Returns 0 if there are no digits, and saturates on overflow.
 [[nodiscard]] std::int64_t parse_lenient(std::string_view text) noexcept;
 
-/// DIRECTORY_PART's byte offset (B6): lenient; a negative one lies behind every
-/// list's end, as in C, and becomes the largest offset.
+/// Parses the byte offset of DIRECTORY_PART with parse_lenient() (B6). A negative offset becomes
+/// the maximum value, so that it is past the end of every list, as in C xenstored.
 [[nodiscard]] std::uint64_t parse_part_offset(std::string_view text) noexcept;
 
-/// The largest depth there is; greater ones mean the same.
+/// The maximum watch depth. Larger values are clamped to it.
 inline constexpr std::uint32_t kMaxWatchDepth = ~std::uint32_t{0} - 1;
 
-/// WATCH's depth (B9): lenient. Errors: kInval for a negative one.
+/// Parses the depth argument of WATCH with parse_lenient() (B9). Errors: kInval if it is negative.
 [[nodiscard]] tl::expected<std::uint32_t, Error> parse_watch_depth(std::string_view text) noexcept;
 
 }  // namespace vxs::protocol

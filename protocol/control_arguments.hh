@@ -1,4 +1,4 @@
-// CONTROL's payload, `command\0argument\0...` (conformance H1). Pure.
+// Parses the payload of a CONTROL request, `command\0argument\0...` (conformance H1).
 #pragma once
 
 #include <array>
@@ -12,22 +12,21 @@
 
 namespace vxs::protocol {
 
-/// The most arguments a CONTROL request may have besides its command; the
-/// longest known one, live-update -s with all its options, has 6.
+/// The maximum number of arguments after the command. The longest known request, `live-update -s`
+/// with all its options, has 6.
 inline constexpr std::size_t kMaxControlArguments = 16;
 
-/// A control request cut into its strings, which are views into the payload.
+/// A parsed CONTROL request. Its strings are views into the payload.
 class ControlArguments {
  public:
-  /// Bytes after the last NUL are ignored (B0.7). Errors: kInval for a payload
-  /// without any NUL, for an empty command, and for more than
-  /// kMaxControlArguments arguments.
+  /// Bytes after the last NUL are ignored (B0.7). Errors: kInval if the payload has no NUL, the
+  /// command is empty, or there are more than kMaxControlArguments arguments.
   [[nodiscard]] static tl::expected<ControlArguments, Error> parse(
       std::string_view payload) noexcept;
 
-  /// Never empty; whether a command of that name exists is the daemon's matter.
+  /// The command name. It is never empty, but the caller must check that the command exists.
   [[nodiscard]] std::string_view command() const noexcept { return strings_[0]; }
-  /// What follows the command; arguments may be empty strings.
+  /// The arguments after the command. An argument may be an empty string.
   [[nodiscard]] std::span<const std::string_view> arguments() const noexcept {
     return std::span(strings_).subspan(1, count_ - 1);
   }
@@ -36,7 +35,7 @@ class ControlArguments {
   ControlArguments() = default;
 
   std::array<std::string_view, kMaxControlArguments + 1> strings_;
-  std::size_t count_ = 0;  // with the command, 1 or more
+  std::size_t count_ = 0;  // includes the command, so at least 1
 };
 
 }  // namespace vxs::protocol

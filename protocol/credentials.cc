@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::size_t kNone = std::string_view::npos;
 
-/// Names that contain one of these words hold a credential: "target_password", "chappassword".
+/// A name that contains one of these words denotes a credential: "target_password", "chappassword".
 constexpr std::array<std::string_view, 7> kNameParts{
     "password", "passwd", "passphrase", "secret", "apikey", "accesskey", "authkey"};
 /// These count only as the last word of a name: "key" and "auth_key", but not "monkey" or
@@ -76,8 +76,8 @@ class Scanner {
   /// `is_truncated`: the text is only the beginning of a value.
   Scanner(std::string_view text, bool is_truncated) : text_(text), is_truncated_(is_truncated) {}
 
-  /// Returns the credentials, ordered by their beginning. They may overlap, because the two passes
-  /// are independent: a misreading in one of them must not hide a credential from the other.
+  /// Returns the credentials, sorted by start offset. They may overlap, because the two passes are
+  /// independent: a parsing mistake in one pass must not hide a credential from the other.
   std::vector<Span> scan() {
     find_named_values();
     const auto named = static_cast<std::ptrdiff_t>(spans_.size());
@@ -113,7 +113,7 @@ class Scanner {
     while (is_name_char(at(i))) ++i;
     return i;
   }
-  /// True if "name=" begins at `i`. The padding of base64 does not count.
+  /// True if "name=" starts at `i`. Base64 padding does not count.
   [[nodiscard]] bool is_option(std::size_t i) const noexcept {
     const std::size_t end = end_of_name(i);
     return end > i && at(end) == '=' && at(end + 1) != '=' && at(end + 1) != '@';
@@ -175,7 +175,7 @@ class Scanner {
     for (; i < text_.size(); ++i) {
       const char c = text_[i];
       if (c == '\\') {
-        i = skip(i, "\\");  // any number of them, because displaying a value doubles them
+        i = skip(i, "\\");  // skip the whole run, because escaping doubles backslashes
       } else if (c == ',' && at(i + 1) == ',') {
         ++i;  // QEMU's escape for a comma
       } else if (terminators.empty() ? is_one_of(c, ":,;& ") && is_option(i + 1)
@@ -280,8 +280,8 @@ class Scanner {
     });
   }
 
-  /// Returns the text from `begin` to the '@' before the host, if there is such an '@' or it may
-  /// have been cut off.
+  /// Returns the text from `begin` to the '@' before the host. Returns nullopt if there is no such
+  /// '@', unless truncation may have removed it.
   std::optional<Span> up_to_host(std::size_t begin, const Syntax& syntax, bool may_span_words) {
     const std::size_t limit = may_span_words ? text_.size() : end_of_word(begin, syntax);
     std::size_t end = at_signs_.from(begin, [this](std::size_t i) { return at(i) == '@'; });

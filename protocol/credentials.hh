@@ -1,5 +1,5 @@
-// Finds the credentials that toolstacks embed in disk targets and command lines, and masks them.
-// Pure. Every function runs in time linear in the length of its input.
+// Finds and masks the credentials that toolstacks embed in disk targets and command lines. All
+// functions are pure and run in time linear in the length of the input.
 #pragma once
 
 #include <optional>
@@ -8,7 +8,7 @@
 
 namespace vxs::protocol {
 
-/// Replaces each credential.
+/// The placeholder that replaces each credential.
 inline constexpr std::string_view kMask = "<redacted>";
 
 /// The redaction rule that enables masking in the history. All other rules are path globs.
@@ -17,7 +17,7 @@ inline constexpr std::string_view kCredentialsRule = "credentials";
 /// A fast preliminary check: if it returns false, mask_credentials() finds nothing.
 [[nodiscard]] bool may_hold_credentials(std::string_view value) noexcept;
 
-/// Returns `value` with each credential replaced by kMask, or nothing if that changes nothing.
+/// Returns `value` with each credential replaced by kMask, or nullopt if nothing was masked.
 /// Recognises three forms:
 ///
 ///     options    rbd:vms/a:id=libvirt:key=SECRET:mon_host=h   iqn=i,password=SECRET,portal=p

@@ -14,7 +14,7 @@ struct Row {
   int host_errno;
 };
 
-// In the order of the enumerators, so that error_name is one indexing.
+// Listed in enumerator order, so that error_name() can index the table directly.
 constexpr std::array<Row, 16> kRows{{
     {Error::kInval, "EINVAL", EINVAL},
     {Error::kAcces, "EACCES", EACCES},

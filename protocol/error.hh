@@ -1,4 +1,4 @@
-// The errors that can stand in an ERROR reply (conformance B0.4).
+// The error codes of ERROR replies (conformance B0.4).
 #pragma once
 
 #include <cstdint>
@@ -6,8 +6,8 @@
 
 namespace vxs::protocol {
 
-/// Every error name of xs_wire.h and no other. A core function that fails
-/// returns one of these; nothing is ever derived from a global errno (G7).
+/// Exactly the errors listed in Xen's xs_wire.h. Core functions return one of these on failure and
+/// never read the global errno (G7).
 enum class Error : std::uint8_t {
   kInval,
   kAcces,
@@ -27,11 +27,11 @@ enum class Error : std::uint8_t {
   kPerm,
 };
 
-/// The wire name, "EINVAL" and so on, without a NUL.
+/// Returns the name used on the wire, such as "EINVAL", without a terminating NUL.
 [[nodiscard]] std::string_view error_name(Error error) noexcept;
 
-/// The error whose name is that of a host errno value (ENOSPC, EIO, …); names
-/// that xs_wire.h does not have become kInval.
+/// Converts a host errno value (ENOSPC, EIO, ...) to the error of the same name. Returns kInval if
+/// xs_wire.h has no such error.
 [[nodiscard]] Error error_from_errno(int host_errno) noexcept;
 
 }  // namespace vxs::protocol

@@ -34,7 +34,7 @@ void append_escape_of(std::string& out, unsigned char c) {
   }
 }
 
-/// The value of a hexadecimal digit, or -1.
+/// Returns the value of a hexadecimal digit, or -1 if `c` is not one.
 constexpr int hex_value(char c) noexcept {
   if (c >= '0' && c <= '9') return c - '0';
   if (c >= 'a' && c <= 'f') return c - 'a' + 10;
@@ -42,7 +42,8 @@ constexpr int hex_value(char c) noexcept {
   return -1;
 }
 
-/// Takes one escape, without its backslash, from the front of `rest`.
+/// Consumes and decodes one escape sequence at the start of `rest`. The caller has already consumed
+/// the backslash.
 std::optional<char> take_escape(std::string_view& rest) noexcept {
   if (rest.empty()) return std::nullopt;
   const char kind = rest.front();
@@ -74,7 +75,7 @@ std::optional<char> take_escape(std::string_view& rest) noexcept {
 }  // namespace
 
 void append_escaped(std::string& out, std::string_view bytes) {
-  std::size_t plain = 0;  // start of the run that needs no escape
+  std::size_t plain = 0;  // start of the current run of bytes that need no escaping
   for (std::size_t i = 0; i < bytes.size(); ++i) {
     const auto c = static_cast<unsigned char>(bytes[i]);
     if (is_printable(c) && c != '\\') continue;

@@ -1,5 +1,5 @@
-// The one way in which bytes that a client chose are shown: in logs, commit
-// messages, JSON strings' sources and on terminals. Pure.
+// Escapes client-supplied bytes for display. Logs, commit messages, JSON strings and terminal
+// output all use this encoding. All functions are pure.
 #pragma once
 
 #include <optional>
@@ -8,18 +8,18 @@
 
 namespace vxs::protocol {
 
-/// Appends `bytes` to `out` so that only printable ASCII remains: space to `~`
-/// stay, a backslash is doubled, newline, tab, carriage return and NUL become
-/// \n \t \r \0, every other byte \xHH (two lower-case digits). So no newline,
-/// no ESC, no NUL and no byte of a UTF-8 sequence survives. `\0` and `\xHH` have
-/// a fixed length: what follows them is never part of them. Quotes stay as they
-/// are. At most four bytes come out for one. `bytes` must not lie in `out`.
+/// Appends `bytes` to `out` as printable ASCII. Characters from space to `~` are copied, including
+/// quotes, except that a backslash is doubled. Newline, tab, carriage return and NUL become \n, \t,
+/// \r and \0. Every other byte, including ESC and the bytes of UTF-8 sequences, becomes \xHH with
+/// two lower-case digits. Unlike in C, `\0` and `\xHH` have a fixed length and never absorb a
+/// following digit. Each input byte produces at most four output bytes.
+///
+/// `bytes` must not point into `out`.
 void append_escaped(std::string& out, std::string_view bytes);
 [[nodiscard]] std::string escaped(std::string_view bytes);
 
-/// Inverse of append_escaped; takes either case of hexadecimal digits. Nothing
-/// for a text with another escape, a cut one, or a byte that append_escaped
-/// never writes.
+/// The inverse of append_escaped(). Accepts upper- and lower-case hexadecimal digits. Returns
+/// nullopt if `text` contains an unknown or truncated escape sequence, or a non-printable byte.
 [[nodiscard]] std::optional<std::string> unescape(std::string_view text);
 
 }  // namespace vxs::protocol

@@ -12,8 +12,8 @@ namespace {
 constexpr std::string_view kDomainPrefix = "/local/domain/";
 constexpr std::size_t kMaxDomIdDigits = 5;
 
-// The values are chosen so that one AND of neighbours finds `//`, and one OR of
-// all finds a forbidden byte.
+// Character classes. The values are chosen so that ANDing adjacent classes detects `//` and ORing
+// all classes detects a forbidden byte.
 enum : std::uint8_t { kPlain = 0, kSlash = 1, kForbidden = 2 };
 
 constexpr std::array<std::uint8_t, 256> make_classes() {
@@ -28,7 +28,7 @@ constexpr std::array<std::uint8_t, 256> make_classes() {
 }
 constexpr std::array<std::uint8_t, 256> kClasses = make_classes();
 
-/// C1 and the `//` of C2. Neighbours are compared within `path` only.
+/// Returns false if `path` contains a forbidden byte (C1) or `//` (C2).
 bool has_valid_bytes(std::string_view path) noexcept {
   unsigned bad = 0;
   unsigned previous = kPlain;
@@ -42,7 +42,7 @@ bool has_valid_bytes(std::string_view path) noexcept {
 
 bool is_within_limit(std::string_view canonical, const PathContext& context) noexcept {
   if (context.is_privileged) return canonical.size() <= kPrivilegedPathLimit;
-  // The common case needs no look at the prefix.
+  // In the common case the whole path is within the limit, so the prefix need not be parsed.
   return canonical.size() <= context.guest_limit ||
          guest_path_length(canonical) <= context.guest_limit;
 }
@@ -77,7 +77,7 @@ tl::expected<std::string_view, Error> canonicalize_path(std::string_view raw,
   }
   std::string_view canonical = raw;
   if (raw.front() != '/' && !is_special(raw)) {
-    // No relative path can be this long; do not copy it to find out.
+    // Reject an overlong relative path before copying it.
     if (raw.size() > kPrivilegedPathLimit) return tl::unexpected(Error::kInval);
     scratch.clear();
     append_domain_path(context.base_domid, scratch);
@@ -86,7 +86,7 @@ tl::expected<std::string_view, Error> canonicalize_path(std::string_view raw,
     canonical = scratch;
   }
   if (!is_within_limit(canonical, context)) return tl::unexpected(Error::kInval);
-  // The base needs no check, and raw does not begin with a slash after it.
+  // Checking `raw` is enough: the base is valid, and a relative path does not start with a slash.
   if (!has_valid_bytes(raw)) return tl::unexpected(Error::kInval);
   if (canonical.size() > 1 && canonical.back() == '/') return tl::unexpected(Error::kInval);
   return canonical;

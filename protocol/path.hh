@@ -1,5 +1,5 @@
-// The grammar of Xenstore paths (conformance C1..C5) and small helpers for
-// canonical ones. Pure.
+// Validation of Xenstore paths (conformance C1..C5) and helpers for canonical paths. All functions
+// are pure.
 #pragma once
 
 #include <cstddef>
@@ -14,59 +14,59 @@
 
 namespace vxs::protocol {
 
-/// C5 PICK, in bytes, each length itself still allowed: for guests what remains
-/// after "/local/domain/<1 to 5 digits>/", for privileged callers the whole
-/// canonical path.
+/// Inclusive path length limits in bytes (C5). For a guest, the limit excludes a leading
+/// "/local/domain/<1 to 5 digits>/". For a privileged caller, it applies to the whole canonical
+/// path.
 inline constexpr std::size_t kGuestPathLimit = 2048;
 inline constexpr std::size_t kPrivilegedPathLimit = 3072;
 
-/// The caller that names a path, and the kind of request.
+/// The properties of the caller and the request that affect how a path is interpreted.
 struct PathContext {
-  /// Relative paths start at /local/domain/<base_domid> (C4).
+  /// Relative paths are resolved against /local/domain/<base_domid> (C4).
   DomId base_domid = 0;
-  /// Selects the length rule (C5).
+  /// Selects which length limit applies (C5).
   bool is_privileged = false;
-  /// WATCH, UNWATCH, GET_PERMS and SET_PERMS take names that begin with `@`;
-  /// for every other request they are errors (C3).
+  /// Allows special names, which start with `@`. Only WATCH, UNWATCH, GET_PERMS and SET_PERMS
+  /// accept them (C3).
   bool allow_special = false;
-  /// The length rule's limit for unprivileged callers (option -M).
+  /// The length limit for unprivileged callers (option -M).
   std::size_t guest_limit = kGuestPathLimit;
 };
 
-/// Turns what a client sent (without its NUL) into a canonical path: "/", an
-/// absolute path without a trailing slash, or a special name "@name" or
-/// "@name/more".
+/// Converts a client-supplied path (without its NUL) to canonical form: "/", an absolute path
+/// without a trailing slash, or a special name such as "@name" or "@name/more".
 ///
-/// An absolute or special `raw` comes back as a view of `raw` itself, without a
-/// copy; a relative one is built in `scratch`, whose former content is lost and
-/// which must outlive the result. `raw` must not lie in `scratch`.
+/// If `raw` is absolute or special, the result is a view of `raw`. A relative path is expanded in
+/// `scratch`, which is overwritten and must outlive the result. `raw` must not point into
+/// `scratch`.
 ///
-/// Errors: kInval and nothing else, for: an empty path; a byte outside
-/// A-Z a-z 0-9 - / _ @ (C1; `@` may stand anywhere in a name); an empty
-/// component, that is `//` or a trailing `/` (C2; "/" alone is fine,
-/// "/local/domain/" is not); a special name where none is allowed (C3); a path
-/// over the limit (C5). Length is looked at before content (XSA-323).
+/// The only error is kInval, which is returned for:
+/// - an empty path
+/// - a byte other than A-Z a-z 0-9 - / _ @ (C1; `@` may appear anywhere in a name)
+/// - an empty component, that is `//` or a trailing `/` (C2; "/" itself is valid)
+/// - a special name, unless the context allows it (C3)
+/// - a path over the length limit (C5), which is checked before the contents (XSA-323)
 [[nodiscard]] tl::expected<std::string_view, Error> canonicalize_path(std::string_view raw,
                                                                       const PathContext& context,
                                                                       std::string& scratch);
 
-/// Appends "/local/domain/<domid>", the base of relative paths and the answer
+/// Appends the domain path, "/local/domain/<domid>". It is the base of relative paths and the reply
 /// to GET_DOMAIN_PATH (C4, B18).
 void append_domain_path(DomId domid, std::string& out);
 
-/// The length C5 compares with guest_limit: that of `canonical` without a
+/// Returns the length that is checked against guest_limit (C5): the length of `canonical` without a
 /// leading "/local/domain/<1 to 5 digits>/".
 [[nodiscard]] std::size_t guest_path_length(std::string_view canonical) noexcept;
 
-// The helpers below take canonical paths.
+// The helpers below expect canonical paths.
 
-/// True for a name that begins with `@`.
+/// Returns true if the path starts with `@`.
 [[nodiscard]] constexpr bool is_special(std::string_view canonical) noexcept {
   return !canonical.empty() && canonical.front() == '@';
 }
 
-/// "/a/b" -> "/a", "/a" -> "/", "@name/5" -> "@name", "@name" -> "/" (D19).
-/// "/" has no parent: the result is empty.
+/// Returns the parent: "/a/b" -> "/a", "/a" -> "/", "@name/5" -> "@name", "@name" -> "/" (D19).
+/// Returns an empty string for "/".
 [[nodiscard]] std::string_view parent_path(std::string_view canonical) noexcept;
 
 /// The deepest path that is, or is an ancestor of, both `a` and `b`: ("/a/b/c", "/a/bc") -> "/a".
@@ -74,11 +74,11 @@ void append_domain_path(DomId domid, std::string& out);
 /// into `a`.
 [[nodiscard]] std::string_view common_ancestor(std::string_view a, std::string_view b) noexcept;
 
-/// The last component: "/a/b" -> "b", "@name" -> "@name", "/" -> "".
+/// Returns the last component: "/a/b" -> "b", "@name" -> "@name", "/" -> "".
 [[nodiscard]] std::string_view base_name(std::string_view canonical) noexcept;
 
-/// The components of a canonical path, first to last: "/a/b" gives "a", "b";
-/// "/" gives none; "@name/5" gives "@name", "5". The views point into the path.
+/// A range over the components of a canonical path. "/a/b" yields "a" and "b", "@name/5" yields
+/// "@name" and "5", and "/" yields nothing. The views point into the path.
 ///
 ///     for (std::string_view name : PathComponents(path)) ...
 class PathComponents {
@@ -105,7 +105,7 @@ class PathComponents {
       advance();
       return before;
     }
-    /// Iterators of one path differ in how much of it is left.
+    /// Two iterators over the same path are equal if they have the same number of bytes left.
     friend constexpr bool operator==(const Iterator& a, const Iterator& b) noexcept {
       return a.component_.size() == b.component_.size() && a.rest_.size() == b.rest_.size();
     }

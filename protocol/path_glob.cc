@@ -10,15 +10,16 @@ namespace {
 
 constexpr std::string_view kAnyNames = "**";
 
-/// The name that begins at `at`, which is behind a slash; empty at the end of "/".
+/// Returns the component that starts at `pos`, which follows a slash. Empty for the path "/".
 std::string_view name_at(std::string_view path, std::size_t at) noexcept {
   return path.substr(at, path.find('/', at) - at);
 }
 
-/// Where the name after this one begins; beyond the end if there is none.
+/// Returns the start of the next component, or a position past the end if `name` is the last one.
 std::size_t behind(std::string_view name, std::size_t at) noexcept { return at + name.size() + 1; }
 
-/// One name. After a mismatch only the last star is tried again, one byte further.
+/// Matches one component. On a mismatch, backtracks to the last `*` and lets it consume one more
+/// byte.
 bool name_matches(std::string_view glob, std::string_view name) noexcept {
   std::size_t in_glob = 0;
   std::size_t in_name = 0;
@@ -64,7 +65,7 @@ bool is_path_glob(std::string_view text) noexcept {
 }
 
 bool path_glob_reaches(std::string_view glob, std::string_view path) noexcept {
-  assert(glob.starts_with('/'));  // all of is_path_glob() costs too much for every path
+  assert(glob.starts_with('/'));  // a full is_path_glob() check per path is too slow
   if (!path.starts_with('/')) return false;
   if (path == "/") return true;
   std::size_t in_glob = glob == "/" ? glob.size() + 1 : 1;
@@ -81,14 +82,14 @@ bool path_glob_reaches(std::string_view glob, std::string_view path) noexcept {
 }
 
 bool path_glob_matches(std::string_view glob, std::string_view path) noexcept {
-  assert(glob.starts_with('/'));  // all of is_path_glob() costs too much for every path
+  assert(glob.starts_with('/'));  // a full is_path_glob() check per path is too slow
   if (!path.starts_with('/')) return false;
-  if (glob.back() != '*' && glob.back() != path.back()) return false;  // most paths end here
-  // "/" has no names: both begin behind their end.
+  if (glob.back() != '*' && glob.back() != path.back()) return false;  // rejects most paths early
+  // "/" has no components, so its position starts past the end.
   const auto first = [](std::string_view of) { return of == "/" ? of.size() + 1 : std::size_t{1}; };
   std::size_t in_glob = first(glob);
   std::size_t in_path = first(path);
-  std::size_t any = 0;  // behind the last `**`; 0: none yet
+  std::size_t any = 0;  // glob position after the last `**`, or 0 if none was seen
   std::size_t resume = 0;
   while (in_path <= path.size()) {
     const std::string_view name = name_at(path, in_path);

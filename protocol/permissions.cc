@@ -10,8 +10,8 @@ namespace vxs::protocol {
 
 namespace {
 
-/// Decimal without leading zeros, or hexadecimal behind 0x or 0X; the whole
-/// text, 0..65535 (B8.3).
+/// Parses all of `text` as a domid in the range 0..65535: either decimal without leading zeros, or
+/// hexadecimal with a 0x or 0X prefix (B8.3).
 tl::expected<DomId, Error> parse_perm_domid(std::string_view text) noexcept {
   if (!text.starts_with("0x") && !text.starts_with("0X")) {
     const bool looks_octal = text.size() > 1 && text.front() == '0';

@@ -1,5 +1,4 @@
-// One entry of a node's permission list, and the list's wire grammar
-// (conformance B7, B8, C9..C17).
+// Node permission entries and their wire format (conformance B7, B8, C9..C17).
 #pragma once
 
 #include <compare>
@@ -17,40 +16,38 @@
 
 namespace vxs::protocol {
 
-/// What an entry grants. The values are bits: kBoth == kRead | kWrite.
+/// The access that an entry grants, as a bit mask: kBoth == kRead | kWrite.
 enum class Access : std::uint8_t { kNone = 0, kRead = 1, kWrite = 2, kBoth = 3 };
 
-/// One entry. In a list the first entry names the owner and the default for
-/// everybody else (C17).
+/// An entry of a permission list. The first entry specifies the owner and the default access for
+/// unlisted domains (C17).
 struct PermEntry {
   DomId domid = 0;
   Access access = Access::kNone;
-  /// The life of `domid` this entry is about; kIncarnationStale never matches.
+  /// The instance of `domid` that the entry applies to. kIncarnationStale never matches.
   Incarnation incarnation = 0;
 
   friend auto operator<=>(const PermEntry&, const PermEntry&) = default;
 };
 
-/// The letter of the wire form: n, r, w or b.
+/// Returns the letter used on the wire: n, r, w or b.
 [[nodiscard]] char access_letter(Access access) noexcept;
-/// Inverse of access_letter; nothing for any other character.
+/// The inverse of access_letter(). Returns nullopt for any other character.
 [[nodiscard]] std::optional<Access> access_from_letter(char letter) noexcept;
 
-/// Parses the NUL-terminated entries after SET_PERMS' path, e.g.
-/// "n0\0r5\0trailing" (bytes after the last NUL are ignored, B8.1).
-/// Incarnations are left 0: the dispatcher binds them. How many entries came,
-/// for the quota check that precedes this one (B8.2), tells count_strings of
-/// arguments.hh.
+/// Parses the NUL-terminated entries that follow the path in a SET_PERMS request, such as
+/// "n0\0r5\0". Bytes after the last NUL are ignored (B8.1). Incarnations are set to 0; the
+/// dispatcher fills them in. The quota check precedes parsing (B8.2) and gets the number of entries
+/// from count_strings() in arguments.hh.
 ///
-/// Each entry is a letter and a whole number, decimal or 0x-hexadecimal,
-/// 0..65535 (B8.3 PICK). A decimal with a superfluous leading zero is an error:
-/// C reads it as octal, and a right must not go to another domain than meant.
-/// No entry at all is an error, and so is kDomIdAny as the owner, that is in the
-/// first entry (B8). Errors: kInval.
+/// Each entry is an access letter followed by a domid in the range 0..65535, in decimal or in
+/// hexadecimal with a 0x prefix (B8.3). A decimal number with a leading zero is rejected: C
+/// xenstored reads it as octal, so accepting it could grant access to an unintended domain.
+///
+/// Errors: kInval for a malformed entry, an empty list, or kDomIdAny as the owner (B8).
 [[nodiscard]] tl::expected<std::vector<PermEntry>, Error> parse_perm_entries(std::string_view text);
 
-/// Appends the wire form, "n0\0r5\0", to `out`. Stale entries are printed like
-/// the others (B7).
+/// Appends `entries` to `out` in wire format, such as "n0\0r5\0". Stale entries are included (B7).
 void append_perm_entries(std::span<const PermEntry> entries, std::string& out);
 
 }  // namespace vxs::protocol

@@ -21,13 +21,13 @@ constexpr std::size_t prod_of(RingDirection direction) noexcept {
   return direction == RingDirection::kRequests ? kRingReqProd : kRingRspProd;
 }
 
-/// True if `memory` is where a word of the copies below may lie.
+/// True if `memory` is aligned for the 64-bit accesses in copy_out() and copy_in().
 bool aligned(const std::byte* memory) noexcept {
   return reinterpret_cast<std::uintptr_t>(memory) % sizeof(std::uint64_t) == 0;
 }
 
-// Shared memory, copied with relaxed accesses: word by word where it is aligned. What is torn or
-// stale by the other side's doing is that side's own data.
+// copy_out() and copy_in() access shared memory with relaxed atomics, a word at a time where it is
+// aligned. A peer that modifies the memory concurrently can only corrupt its own data.
 void copy_out(std::byte* from, char* to, std::size_t count) noexcept {
   while (count > 0) {
     if (count >= sizeof(std::uint64_t) && aligned(from)) {
@@ -64,7 +64,7 @@ void copy_in(const char* from, std::byte* to, std::size_t count) noexcept {
   }
 }
 
-/// Bytes from the slot of `index` to the ring's end.
+/// Returns the number of bytes from the position of `index` to the end of the ring.
 constexpr std::size_t contiguous(std::uint32_t index) noexcept {
   return kRingSize - index % kRingSize;
 }
@@ -85,9 +85,10 @@ void RingPageView::zero_indices() const noexcept {
   }
 }
 
-// A look loads with acquire at least: data is read, or overwritten, only after the other side is
-// seen to be done with it. Publishing is sequentially consistent, so that the next look cannot
-// come before it: else both sides could go to sleep, each having missed what the other did.
+// Loading the indices needs at least acquire ordering, so that data is read or overwritten only
+// after the peer has finished with it. publish() is sequentially consistent so that the next load
+// cannot be reordered before it. Otherwise each side could miss the other's update, and both would
+// sleep.
 
 std::optional<RingReader> RingReader::look(RingPageView page, RingDirection direction) noexcept {
   const std::uint32_t cons = page.load(cons_of(direction));

@@ -1,11 +1,12 @@
-// The page that a guest shares with the daemon (conformance A15..A19): where things lie, and the
-// only way to touch them. The guest may write any byte at any moment. So each index is loaded once
-// per look and checked before it is used, and data is copied out before it is parsed.
+// Layout of and access to the ring page that a guest shares with the daemon (conformance A15..A19;
+// struct xenstore_domain_interface in Xen's xs_wire.h). All access to the page must use these
+// classes. The guest can modify any byte at any time, so each index is loaded once per reader or
+// writer and validated before use, and data is copied out before it is parsed.
 //
-// Pure: memory in, bytes out. Both sides are here: a guest's requests are produced with a
-// RingWriter and its replies consumed with a RingReader, the daemon's the other way round.
+// The classes only access memory, and serve both sides of the ring. A guest produces requests with
+// a RingWriter and consumes replies with a RingReader; the daemon does the opposite.
 //
-// All accesses are atomic, so that a test with both sides in one process has no data race.
+// All accesses are atomic, so a test that runs both sides in one process has no data race.
 #pragma once
 
 #include <cassert>
@@ -18,10 +19,10 @@
 namespace vxs::protocol {
 
 inline constexpr std::size_t kRingPageSize = 4096;
-/// Bytes of each direction. The slot of a free-running index is index % kRingSize.
+/// The size in bytes of each ring. Indices are free-running; the offset is index % kRingSize.
 inline constexpr std::uint32_t kRingSize = 1024;
 
-/// Offsets in the page (A15); the two rings, then native-endian 32-bit words.
+/// Offsets within the page (A15): the two rings, followed by native-endian 32-bit words.
 inline constexpr std::size_t kRingRequests = 0;
 inline constexpr std::size_t kRingReplies = 1024;
 inline constexpr std::size_t kRingReqCons = 2048;
@@ -33,7 +34,7 @@ inline constexpr std::size_t kRingConnection = 2068;
 inline constexpr std::size_t kRingError = 2072;
 inline constexpr std::size_t kRingEvtchnPort = 2076;
 
-/// Values of the `connection` word (A20, A21). The guest writes 1, the server 0.
+/// Values of the `connection` word (A20, A21). The guest writes 1 and the daemon resets it to 0.
 inline constexpr std::uint32_t kRingConnected = 0;
 inline constexpr std::uint32_t kRingReconnect = 1;
 
@@ -42,11 +43,11 @@ enum class RingDirection : std::uint8_t {
   kReplies,   ///< daemon to guest: replies and watch events
 };
 
-/// The words of a page. Owns nothing; copied freely.
+/// A non-owning, copyable view that accesses the control words of a ring page.
 class RingPageView {
  public:
-  /// `page` has kRingPageSize bytes, which stay mapped as long as views of them are used. REQUIRES:
-  /// it is aligned to 8.
+  /// `page` must point to kRingPageSize bytes that stay mapped while any view is in use.
+  /// REQUIRES: `page` is 8-byte aligned.
   explicit RingPageView(std::byte* page) noexcept : page_(page) {
     assert(reinterpret_cast<std::uintptr_t>(page) % 8 == 0);
   }
@@ -56,7 +57,7 @@ class RingPageView {
   [[nodiscard]] std::uint32_t error() const noexcept { return load(kRingError); }
   [[nodiscard]] std::uint32_t evtchn_port() const noexcept { return load(kRingEvtchnPort); }
   void set_features(std::uint32_t value) const noexcept { store(kRingFeatures, value); }
-  /// A reader that sees this value also sees everything that was written before.
+  /// A reader that observes this value also observes all earlier writes.
   void set_connection(std::uint32_t value) const noexcept { store(kRingConnection, value); }
   void set_error(std::uint32_t value) const noexcept { store(kRingError, value); }
   void set_evtchn_port(std::uint32_t value) const noexcept { store(kRingEvtchnPort, value); }
@@ -64,7 +65,7 @@ class RingPageView {
   /// Sets all four indices to 0 (F2, A20).
   void zero_indices() const noexcept;
 
-  /// A word at one of the offsets above: acquire and sequentially consistent store.
+  /// Sequentially consistent load and store of the word at one of the offsets above.
   [[nodiscard]] std::uint32_t load(std::size_t offset) const noexcept;
   void store(std::size_t offset, std::uint32_t value) const noexcept;
 
@@ -74,23 +75,23 @@ class RingPageView {
   std::byte* page_;
 };
 
-/// One look at a direction by its consumer.
+/// The consumer's view of one ring, based on a snapshot of its indices.
 class RingReader {
  public:
-  /// Loads both indices, once. Nothing if they are more than kRingSize apart (A16).
+  /// Loads both indices once. Returns nullopt if they are more than kRingSize apart (A16).
   [[nodiscard]] static std::optional<RingReader> look(RingPageView page,
                                                       RingDirection direction) noexcept;
 
-  /// Bytes that can be read.
+  /// The number of bytes that can be read.
   [[nodiscard]] std::uint32_t available() const noexcept { return available_; }
-  /// The consumer's index, as loaded, plus what was read since.
+  /// The consumer index, including the bytes read since load().
   [[nodiscard]] std::uint32_t cons() const noexcept { return cons_; }
-  /// Copies the next bytes without taking them, at most available().
+  /// Copies up to available() bytes into `out` without consuming them.
   void peek(std::span<char> out) const noexcept;
-  /// Copies the next bytes out and takes them, at most available().
+  /// Copies up to available() bytes into `out` and consumes them.
   void read(std::span<char> out) noexcept;
-  /// Tells the producer what was taken. Look again afterwards before waiting for an event: the
-  /// producer may have gone on without one (A27).
+  /// Stores the consumer index in the page. Call load() again before waiting for an event, because
+  /// the producer may have written more data without sending one (A27).
   void publish() const noexcept;
 
  private:
@@ -104,20 +105,20 @@ class RingReader {
   std::uint32_t available_;
 };
 
-/// One look at a direction by its producer.
+/// The producer's view of one ring, based on a snapshot of its indices.
 class RingWriter {
  public:
-  /// Loads both indices, once. Nothing if they are more than kRingSize apart (A16).
+  /// Loads both indices once. Returns nullopt if they are more than kRingSize apart (A16).
   [[nodiscard]] static std::optional<RingWriter> look(RingPageView page,
                                                       RingDirection direction) noexcept;
 
-  /// Bytes that can be written.
+  /// The number of bytes that can be written.
   [[nodiscard]] std::uint32_t room() const noexcept { return room_; }
-  /// The producer's index, as loaded, plus what was written since.
+  /// The producer index, including the bytes written since load().
   [[nodiscard]] std::uint32_t prod() const noexcept { return prod_; }
-  /// Copies bytes in, at most room(); the consumer does not see them yet.
+  /// Copies up to free_space() bytes into the ring. The consumer sees them only after publish().
   void write(std::string_view bytes) noexcept;
-  /// Shows the consumer what was written. Look again afterwards before waiting for an event (A27).
+  /// Stores the producer index in the page. Call load() again before waiting for an event (A27).
   void publish() const noexcept;
 
  private:

@@ -36,7 +36,7 @@ constexpr std::array<std::string_view, kMessageTypeEnd> kNames{
     "SET_QUOTA",
 };
 
-static_assert(sizeof(Header) == kHeaderSize, "the header is copied as a whole");
+static_assert(sizeof(Header) == kHeaderSize, "Header is copied to and from the wire with memcpy");
 
 }  // namespace
 

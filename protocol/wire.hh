@@ -1,5 +1,5 @@
-// Message types and framing of the Xenstore wire protocol (conformance A5..A9,
-// B0.5). Pure: bytes in, views out; nothing here reads, writes or waits.
+// Message types and framing of the Xenstore wire protocol (conformance A5..A9, B0.5). The functions
+// operate on buffers and perform no I/O.
 #pragma once
 
 #include <array>
@@ -10,8 +10,8 @@
 
 namespace vxs::protocol {
 
-/// The message types of xs_wire.h. A header's `type` field may hold any other
-/// number; see is_request_type.
+/// The message types from Xen's xs_wire.h. The `type` field of a received header may hold any other
+/// value; see is_request_type().
 enum class MessageType : std::uint32_t {
   kControl = 0,
   kDirectory = 1,
@@ -33,7 +33,7 @@ enum class MessageType : std::uint32_t {
   kIsDomainIntroduced = 17,
   kResume = 18,
   kSetTarget = 19,
-  // 20 was RESTRICT, which no server has any more (B0.1).
+  // 20 was RESTRICT, which no current server implements (B0.1).
   kResetWatches = 21,
   kDirectoryPart = 22,
   kGetFeature = 23,
@@ -42,33 +42,33 @@ enum class MessageType : std::uint32_t {
   kSetQuota = 26,
 };
 
-/// One more than the highest type number that has a name.
+/// One more than the highest defined message type.
 inline constexpr std::uint32_t kMessageTypeEnd = 27;
 
-/// The longest payload a frame may have, in bytes, either way (A6, B0.6).
+/// The maximum payload size in bytes, in either direction (A6, B0.6).
 inline constexpr std::size_t kMaxPayload = 4096;
-/// The longest payload of a reply to DIRECTORY on a socket, where the configuration allows one over
-/// kMaxPayload: the UUIDs of 28,000 domains.
+/// The maximum payload size of a DIRECTORY reply on a socket if --large-directory-replies is
+/// enabled. This is enough for the UUIDs of 28,000 domains.
 inline constexpr std::size_t kMaxLongDirectory = 1024 * 1024;
-/// The length of an encoded header in bytes.
+/// The size of an encoded header in bytes.
 inline constexpr std::size_t kHeaderSize = 16;
 
-/// The name in trace lines and history, "TRANSACTION_START" and so on (I10);
-/// "UNKNOWN" for numbers without a type.
+/// Returns the name used in traces and the history, such as "TRANSACTION_START" (I10), or "UNKNOWN"
+/// for an undefined type.
 [[nodiscard]] std::string_view message_name(MessageType type) noexcept;
 [[nodiscard]] std::string_view message_name(std::uint32_t type) noexcept;
 
-/// True if a client may send this type. False for WATCH_EVENT, ERROR, 20 and
-/// everything from 27 up: those are answered with ENOSYS (B0.1).
+/// Returns true if a client may send this type. Returns false for WATCH_EVENT, ERROR, 20 and all
+/// values from 27 up, to which the daemon replies with ENOSYS (B0.1).
 [[nodiscard]] bool is_request_type(std::uint32_t type) noexcept;
 
-/// A frame's header, as on the wire: four native-endian words (A5). `type` is a
-/// bare number because a client may send any.
+/// A frame header as it appears on the wire: four native-endian 32-bit words (A5). `type` is a
+/// plain integer because a client may send any value.
 struct Header {
   std::uint32_t type = 0;
   std::uint32_t req_id = 0;
   std::uint32_t tx_id = 0;
-  /// Length of the payload in bytes.
+  /// The payload length in bytes.
   std::uint32_t len = 0;
 
   friend bool operator==(const Header&, const Header&) = default;
@@ -76,42 +76,43 @@ struct Header {
 
 [[nodiscard]] std::array<char, kHeaderSize> encode_header(const Header& header) noexcept;
 
-/// Appends a whole frame to `out`. `payload` must not lie in `out`. A payload
-/// over kMaxPayload appends nothing and returns false: the caller answers E2BIG
-/// (B0.6) or drops the event (B9).
+/// Appends a complete frame to `out`. `payload` must not point into `out`. If the payload exceeds
+/// kMaxPayload, appends nothing and returns false; the caller then replies with E2BIG (B0.6) or
+/// drops the watch event (B9).
 [[nodiscard]] bool append_frame(std::string& out, MessageType type, std::uint32_t req_id,
                                 std::uint32_t tx_id, std::string_view payload);
 
-/// What decode_frame found at the beginning of a buffer.
+/// The outcome of decode_frame().
 enum class DecodeStatus : std::uint8_t {
-  /// No whole frame yet, and nothing wrong so far.
+  /// The buffer does not hold a complete frame yet.
   kNeedMore,
-  /// One whole frame.
+  /// The buffer starts with a complete frame.
   kFrame,
-  /// The header asks for more than kMaxPayload (A6). No frame will ever follow:
-  /// a socket is closed without an answer, a ring frozen (A7).
+  /// The header declares a payload over kMaxPayload (A6). This is unrecoverable: the daemon closes
+  /// a socket without replying, or disables a ring (A7).
   kTooLong,
 };
 
 struct DecodeResult {
   DecodeStatus status = DecodeStatus::kNeedMore;
-  /// The header; valid unless fewer than kHeaderSize bytes were there, else 0s.
+  /// The decoded header. All zeros if the buffer is shorter than kHeaderSize.
   Header header;
-  /// kFrame: a view into the buffer given. Empty otherwise.
+  /// For kFrame, a view of the payload in the buffer. Otherwise empty.
   std::string_view payload;
-  /// kFrame: the length of header and payload, to be taken from the buffer's
-  /// front. 0 otherwise.
+  /// For kFrame, the size of the header plus the payload, which the caller removes from the buffer.
+  /// Otherwise 0.
   std::size_t consumed = 0;
-  /// kNeedMore: how many more bytes at least until something can be decided,
-  /// never 0. 0 otherwise.
+  /// For kNeedMore, the minimum number of additional bytes needed to make progress (at least 1).
+  /// Otherwise 0.
   std::size_t missing = 0;
 };
 
-/// Looks for one frame at the front of `buffered`, which may hold any number of
-/// bytes, half a frame or many. Keeps no state: call it again with the same
-/// bytes and those that came since (A10). Does not allocate and never fails.
+/// Decodes the first frame in `buffered`, which may hold a partial frame or several frames. The
+/// function is stateless: after kNeedMore, append the new bytes and call it again (A10). It does
+/// not allocate.
 [[nodiscard]] DecodeResult decode_frame(std::string_view buffered) noexcept;
-/// The same for frames of our own, which may be as long as kMaxLongDirectory allows.
+/// Like decode_frame(), but for frames that the daemon generated, whose payload may be as large as
+/// kMaxLargeDirectoryReply.
 [[nodiscard]] DecodeResult decode_own_frame(std::string_view buffered) noexcept;
 
 }  // namespace vxs::protocol

@@ -6,7 +6,7 @@
 namespace vxs::transactions {
 namespace {
 
-/// The state of SipHash, and its two steps.
+/// The SipHash-2-4 state. add() is the compression step and finish() the finalisation step.
 class Sip {
  public:
   explicit Sip(const HashKey& key) noexcept
@@ -45,7 +45,7 @@ class Sip {
   std::uint64_t v0_, v1_, v2_, v3_;
 };
 
-/// Up to eight bytes, the first one lowest.
+/// Loads up to eight bytes as a little-endian integer.
 std::uint64_t word_of(std::string_view bytes) noexcept {
   std::uint64_t word = 0;
   for (std::size_t i = bytes.size(); i-- > 0;) {

@@ -1,4 +1,5 @@
-// An eight-byte hash of an answer, so that another process can check that it gets the same answer.
+// 64-bit hashes of replies. A restarted daemon uses them to check that replaying a transaction
+// produces the replies that the client has already received.
 #pragma once
 
 #include <cstdint>
@@ -8,21 +9,21 @@
 
 namespace vxs::transactions {
 
-/// The key of hash_answer(), the same in both processes. Random: a guest that knew it could write
-/// two values whose hashes are equal, and have a transaction that read the one commit over the
-/// other.
+/// The key for hash_reply(), shared by the old and the new daemon process. It must be random and
+/// secret. A guest that knew the key could construct two values with the same hash, so that a
+/// transaction that read one of them would commit after the node had changed to the other.
 struct HashKey {
   std::uint64_t low = 0;
   std::uint64_t high = 0;
   friend bool operator==(const HashKey&, const HashKey&) = default;
 };
 
-/// SipHash-2-4 of `bytes` and one more byte behind them.
+/// Returns the SipHash-2-4 of `bytes` followed by the byte `last`.
 [[nodiscard]] std::uint64_t keyed_hash(const HashKey& key, std::string_view bytes,
                                        char last) noexcept;
 
-/// Equal for answers that are the same to a replay: whole replies, DIRECTORY_PART without its
-/// generation (replay.hh).
+/// Hashes the part of a reply that a replay compares (replay.hh): the whole reply, except for the
+/// generation in a DIRECTORY_PART reply.
 [[nodiscard]] std::uint64_t hash_answer(const HashKey& key, OperationKind kind,
                                         const Answer& answer) noexcept;
 

@@ -13,12 +13,13 @@ bool is_write(OperationKind kind) noexcept {
          kind == OperationKind::kRm || kind == OperationKind::kSetPerms;
 }
 
-/// What a change takes besides its path and value: the node of the overlay, by the node-size
-/// formula with a usual list of permissions.
+/// The memory charged per change in addition to its path and value. It approximates the node in the
+/// working tree, using the node-size formula with a typical permission list.
 constexpr std::size_t kChangeCost = 64;
 
-/// E10: a request looks at the node it names, and above a missing one at all up to the nearest that
-/// exists. Ends, false, where `touch` is.
+/// Calls `touch` for each node that a request accesses (E10): the node at `path` and, if it is
+/// missing, its ancestors up to the nearest existing one. Stops and returns false if `touch`
+/// returns false.
 template <typename Touch>
 bool touch_named(std::string_view path, std::size_t ancestor_length, const Touch& touch) {
   std::vector<PathHash> touched;
@@ -58,7 +59,8 @@ bool Branch::touch(PathHash path, Limits& limits) {
   return true;
 }
 
-/// The limits' word on what the request has just done, and what it costs.
+/// Checks the changes of the current request against the quotas. Returns the error if a quota is
+/// exceeded, and otherwise adds the memory cost of the changes to `cost`.
 std::optional<protocol::Error> Branch::refused_now(Limits& limits,
                                                    std::span<const store::Change> made,
                                                    std::size_t& cost) {
@@ -149,7 +151,7 @@ Answer Branch::execute(store::PermTable& table, const Operation& operation, std:
         .answer = hash};
   }
   holds_at_ = 0;
-  // A doomed branch is never replayed for its answers, only for what it wrote.
+  // A doomed branch is replayed only to reapply its writes, so its reads need not be logged.
   if (!doomed_ || is_write(operation.kind)) log_.push_back(std::move(logged));
   return answer;
 }
@@ -161,7 +163,7 @@ void LastValues::add(std::vector<store::Change>& changes, std::size_t first_new)
   if (last.kind != store::ChangeKind::kWrite) return;
   const auto [at, is_first] = written_.try_emplace(last.path, changes.size() - 1);
   if (is_first) return;
-  // The node is there, or what removed it would have cleared this.
+  // The earlier write still applies, because any removal would have cleared the index.
   changes[at->second].value = last.value;
   changes.pop_back();
 }
@@ -169,7 +171,8 @@ void LastValues::add(std::vector<store::Change>& changes, std::size_t first_new)
 bool Branch::holds_on(const Head& head) {
   if (holds_at_ == head.seq() || base_seq_ == head.seq()) return true;
   constexpr std::size_t kLongPath = 256;
-  std::set<std::pair<OperationKind, std::string_view>> compared;  // long ones, once each
+  // Compare each long path only once.
+  std::set<std::pair<OperationKind, std::string_view>> compared;
   const bool holds = std::all_of(log_.begin(), log_.end(), [&](const auto& logged) {
     const Operation& operation = logged.operation;
     if (operation.path.size() > kLongPath &&
@@ -248,18 +251,17 @@ void Branch::doom(Conflict conflict) {
   doomed_base_seq_ = base_seq_;
 }
 
-/// A doomed branch: from now on only what it wrote matters.
+/// Removes the reads from the log. Once a branch is doomed, only its writes matter.
 void Branch::forget_reads() {
   std::erase_if(log_,
                 [](const LoggedOperation& logged) { return !is_write(logged.operation.kind); });
 }
 
-/// The log on its way to another version, which becomes the base.
+/// The progress of an incremental rebase onto the tree `target`.
 struct Branch::Move {
   store::Tree to;
   Seq seq;
-  std::size_t compared =
-      0;  ///< operations whose answers hold there, of a branch that wrote nothing
+  std::size_t compared = 0;  ///< operations validated so far (branches without changes only)
   std::optional<Replay> replay{};
 };
 
@@ -271,7 +273,8 @@ std::size_t Branch::rebase(const Head& head, std::size_t steps) {
     move_ = std::make_unique<Move>(Move{.to = head.tree(), .seq = head.seq()});
   }
   Move& move = *move_;
-  // Where nothing has to be applied it is enough to compare what the answers depend on.
+  // If there are no changes to reapply, it is enough to compare the state that the replies depend
+  // on.
   bool holds = !move.replay && !doomed_ && !wrote();
   for (; holds && move.compared < log_.size(); ++move.compared) {
     if (steps == 0) return steps;
@@ -336,7 +339,7 @@ void Branch::execute_again(store::PermTable& table, std::span<const BranchLogEnt
     const std::size_t first_new = changes_.size();
     const Answer answer = evaluate(*work_, table, caller_, operation, changes_, scratch);
     if (!difference && hash_answer(*key_, operation.kind, answer) != entry.answer) {
-      // It goes on all the same: what a doomed branch sees is what it wrote, on this head.
+      // Keep replaying: a doomed branch must still see its own writes on top of this head.
       difference = Conflict{.path = std::string(operation.path), .request = operation.kind};
     }
     const bool removes = changes_.size() != first_new && operation.kind == OperationKind::kRm;
@@ -366,7 +369,8 @@ void Branch::execute_again(store::PermTable& table, std::span<const BranchLogEnt
   }
 }
 
-/// E10, once more: what was let pass is counted, and nothing is refused.
+/// Like touch(), but does not report an exceeded quota or poison the branch, because the previous
+/// process has already done so (E10).
 bool Branch::touch_again(PathHash path, const Limits& limits) {
   const std::uint64_t hash = path.value();
   const std::uint64_t limit = limits.transaction_nodes();

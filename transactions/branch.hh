@@ -1,8 +1,11 @@
-// A transaction: a branch of the tree (docs/architecture.md, "Transactions").
+// A Xenstore transaction, implemented as a branch of the tree (docs/architecture.md,
+// "Transactions").
 //
-// It starts from a snapshot of the head, the base, and changes a version of its own. At its end it
-// commits on the newest head, and fails if and only if replaying its requests there would give one
-// of them another answer. A transaction that wrote nothing always succeeds.
+// A branch starts from a snapshot of the head, called its base, and modifies a private version of
+// the tree. It commits on top of the current head, and conflicts if and only if replaying its
+// requests there would change a reply. A transaction that changed nothing always succeeds.
+//
+// The classes in this file are not thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -29,67 +32,71 @@
 
 namespace vxs::transactions {
 
-/// Why a transaction cannot commit: the request that would get another answer, its path, and the
-/// commit that caused the difference.
+/// Describes why a transaction cannot commit: the request whose reply would change, its path, and
+/// the commit that caused the change.
 struct Conflict {
   std::string path;
   OperationKind request = OperationKind::kRead;
-  Seq blocking_seq = 0;                  ///< 0: unknown, because it is of an earlier process
-  DomId blocking_domid = kDomIdInvalid;  ///< its author. Invalid: unknown, because it is too old
+  Seq blocking_seq = 0;                  ///< 0 if unknown (detected while resuming after a restart)
+  DomId blocking_domid = kDomIdInvalid;  ///< author of that commit; kDomIdInvalid if it is too old
 };
 
-/// What the end of a transaction does.
+/// The outcome of TRANSACTION_END, as computed by Branch::decide().
 struct Decision {
   enum class Kind : std::uint8_t {
-    kNothing,       ///< success without a record: it wrote nothing
-    kAlreadyThere,  ///< success without a record: the head has all that it wrote, by others
+    kNothing,       ///< success without a journal record: the transaction changed nothing
+    kAlreadyThere,  ///< success without a journal record: other commits made the same changes
     kCommit,        ///< apply `changes` to the head
-    kConflict,      ///< EAGAIN
-    kRefused,       ///< a quota of the caller forbids it: `error`
+    kConflict,      ///< fail with EAGAIN
+    kRefused,       ///< fail with `error`: a quota is exceeded
   } kind = Kind::kNothing;
-  store::CommitKind commit = store::CommitKind::kTransaction;  ///< kCommit: kTransaction or kMerge
+  /// for kCommit: kTransaction or kMerge
+  store::CommitKind commit = store::CommitKind::kTransaction;
   Seq base_seq = 0;
-  /// kCommit: to apply to the head's tree. kConflict: what it would have changed in the base's
-  /// tree. Valid until the branch is changed or destroyed.
+  /// For kCommit, the changes to apply to the head. For kConflict, the changes that the transaction
+  /// made relative to its base. Valid until the branch is modified or destroyed.
   std::span<const store::Change> changes{};
-  const Conflict* conflict = nullptr;  ///< kConflict
-  /// kRefused: kNospc for too many nodes (B13). kNomem if the transaction touched too many nodes,
-  /// or if another guest that would own its nodes has no memory for them.
+  const Conflict* conflict = nullptr;  ///< set for kConflict
+  /// For kRefused: kNospc if the caller would own too many nodes (B13). kNomem if the transaction
+  /// accessed too many nodes, or if it would push another guest that owns its nodes over the memory
+  /// quota.
   protocol::Error error = protocol::Error::kNospc;
 };
 
-/// An operation in the branch's log. The branch's arena owns its strings.
+/// An operation in a branch's log. Its strings are owned by the branch's arena.
 struct LoggedOperation {
   Operation operation;
-  /// If the node did not exist: length of the path of its nearest existing ancestor.
+  /// If the node did not exist, the path length of its nearest existing ancestor.
   std::size_t ancestor_length = 0;
-  /// A quota refused it, so it changed nothing and changes nothing when it is replayed. Replay
-  /// compares the answer that it would have had without quotas, so that no quota causes a conflict.
+  /// True if a quota denied the operation. It then has no effect, originally or on replay. A replay
+  /// compares the reply that the operation would have had without quotas, so quotas never cause a
+  /// conflict.
   bool refused = false;
 };
 
-/// Keeps a value that a transaction writes again and again as one change: a guest that writes a
-/// path of 900 names 600 times ends with one commit of it.
+/// Collapses a transaction's repeated writes to the same node into one change. For example, if a
+/// guest writes a path of 900 components 600 times, the commit contains only the last value.
 class LastValues {
  public:
-  /// The changes from `first_new` on are those of one request.
+  /// Call after each request; its changes start at index `first_new`. If the request rewrites a
+  /// node, updates the value of the earlier write and removes the new change.
   void add(std::vector<store::Change>& changes, std::size_t first_new);
 
  private:
-  std::map<std::string_view, std::size_t> written_;  ///< which change has the path's value
+  std::map<std::string_view, std::size_t> written_;  ///< path -> index of its write change
 };
 
 class Branch {
  public:
-  /// A branch of the head as it is now, for `caller`.
+  /// Starts a branch for `caller` from the current version of `head`.
   Branch(TxId id, const Head& head, const Caller& caller, std::int64_t started_us = 0);
-  /// Makes the branch of an earlier process again from its log (keep_log()), by replaying it on
-  /// `head`. `entries` are those of OpenTransaction; `caller` is the same as then; `limits` are the
-  /// caller's quotas, if it has any. The branch is logged again, with the same key.
+  /// Restores a branch from a previous daemon process by replaying its log (see enable_log()) on
+  /// `head`. `entries` come from OpenTransaction, `caller` must be the original caller, and
+  /// `limits` holds the caller's quotas, if any. Logging stays enabled with the same key.
   ///
-  /// If every operation gets the logged answer, `head` becomes the base, even if the branch was
-  /// doomed in the earlier process. Otherwise it is doomed, as by rebase(). `head` must not be
-  /// older than the newest head that the branch has met.
+  /// If every operation produces the logged reply, `head` becomes the base, even if the branch was
+  /// doomed in the previous process. Otherwise the branch is doomed, as in rebase(). `head` must
+  /// not be older than the newest head that the branch has seen.
   [[nodiscard]] static std::unique_ptr<Branch> resume(const Head& head, const Caller& caller,
                                                       TxId id,
                                                       std::span<const BranchLogEntry> entries,
@@ -99,62 +106,65 @@ class Branch {
   Branch& operator=(const Branch&) = delete;
 
   [[nodiscard]] TxId id() const noexcept { return id_; }
-  /// When the client began the transaction, as given to the constructor.
+  /// The start time of the transaction, as passed to the constructor.
   [[nodiscard]] std::int64_t started_us() const noexcept { return started_us_; }
-  /// The version of the tree that the branch is based on. rebase() moves it forward.
+  /// The version of the tree that the branch is based on. rebase() advances it.
   [[nodiscard]] Seq base_seq() const noexcept { return base_seq_; }
+  /// True if a conflict was detected, so that TRANSACTION_END will fail with EAGAIN.
   [[nodiscard]] bool doomed() const noexcept { return doomed_.has_value(); }
   [[nodiscard]] bool wrote() const noexcept { return !changes_.empty(); }
-  /// More nodes were touched than the limit allows: END fails (E10).
+  /// True if the transaction-nodes quota was exceeded, so that TRANSACTION_END will fail (E10).
   [[nodiscard]] bool poisoned() const noexcept { return poisoned_; }
-  /// Distinct nodes looked at, counted for callers with limits only (E10).
+  /// The number of distinct nodes accessed. Only counted for callers with quotas (E10).
   [[nodiscard]] std::size_t touched_nodes() const noexcept { return touched_.size(); }
-  /// Bytes of the log, its strings and what it changed: what its owner is charged for (G6). Never
-  /// less than the nodes it made will take.
+  /// The memory charged to the owner for the log, its strings and the changes (G6). It is never
+  /// less than the memory that the created nodes will use after the commit.
   [[nodiscard]] std::size_t log_bytes() const noexcept { return log_bytes_; }
   [[nodiscard]] std::span<const LoggedOperation> log() const noexcept { return log_; }
 
-  /// Evaluates a request on the branch and logs it. The answer's data is valid until the next call.
-  /// `limits` may refuse it: kNospc for node-size, nodes and transaction-nodes (the last one makes
-  /// END fail too: poisoned()); kNomem if the owner has no memory for the request.
+  /// Evaluates a request on the branch and logs it. The reply's data is valid until the next call.
+  /// If `limits` is set, the request can also fail with kNospc (node-size, nodes or
+  /// transaction-nodes quota) or kNomem (the owner's memory quota). Exceeding transaction-nodes
+  /// also makes TRANSACTION_END fail; see poisoned().
   [[nodiscard]] Answer execute(store::PermTable& table, const Operation& operation,
                                std::string& scratch, Limits* limits = nullptr);
 
-  /// Turns last_entry() on. `key` is for the hashes of answers.
+  /// Makes execute() produce entries for last_entry(). `key` is used to hash replies.
   void keep_log(const HashKey& key) noexcept { key_ = key; }
-  /// The entry of the last execute() for a log that outlives the process. nullptr if it needs no
-  /// entry, or without keep_log(). Valid until the next call.
+  /// Returns the persistent log entry for the last execute() call, or nullptr if the call needs no
+  /// entry or enable_log() was not called. Valid until the next execute().
   [[nodiscard]] const BranchLogEntry* last_entry() const noexcept {
     return entry_ ? &*entry_ : nullptr;
   }
 
-  /// Decides what END with "T" does. The result is kConflict if there is a conflict, and kRefused
-  /// if only a quota forbids the commit, because a client would repeat an EAGAIN for ever. After
-  /// kCommit call release_trees() before you commit, so that the head can be changed in place.
+  /// Computes the outcome of a TRANSACTION_END that requests a commit ("T"). Returns kConflict only
+  /// for a real conflict. A quota violation returns kRefused, because a client would retry
+  /// indefinitely after EAGAIN. After kCommit, call release_trees() before committing, so that the
+  /// head can be modified in place.
   [[nodiscard]] Decision decide(const Head& head, Limits* limits = nullptr);
 
-  /// Whether all that the branch has read is the same on `head`. If so, decide() is quick. The
-  /// result is kept for this version of the head.
+  /// Returns true if everything that the branch has read is unchanged in `head`, in which case
+  /// decide() needs no replay. A positive result is cached for this version of the head.
   [[nodiscard]] bool holds_on(const Head& head);
 
-  /// Drops the branch's two trees. Afterwards it can only be destroyed. Decision::changes stay
-  /// valid.
+  /// Releases the base and the working tree. Afterwards, the branch may only be destroyed.
+  /// Decision::changes remains valid.
   void release_trees() noexcept;
 
-  /// Moves the base to `head`, so that the old version of the tree can be freed. If one of the
-  /// branch's requests would get another answer there, the branch is doomed: END will give EAGAIN,
-  /// and until then the client sees the head with its own changes.
+  /// Advances the base to `head`, so that the old version of the tree can be freed. If a request's
+  /// reply would differ there, the branch is doomed: TRANSACTION_END will return EAGAIN, and until
+  /// then the client sees the head with its own changes applied.
   ///
-  /// `steps` limits the work (steps_of()). If they do not suffice, is_moving() is true, and the
-  /// next call continues, to the head of the first call. Meanwhile the branch can be used as
-  /// before. Returns how many steps are left.
+  /// `steps` bounds the work (see step_cost()). If the budget runs out, is_rebasing() becomes true
+  /// and the next call continues towards the head that was passed to the first call. The branch
+  /// remains usable in the meantime. Returns the number of unused steps.
   std::size_t rebase(const Head& head, std::size_t steps = ~std::size_t{0});
   [[nodiscard]] bool is_moving() const noexcept { return move_ != nullptr; }
 
  private:
   struct Move;
   std::string_view keep(std::string_view bytes);
-  /// Generations for `count` changes: the result, and the numbers that follow it.
+  /// Reserves `count` consecutive generation numbers and returns the first.
   Seq take_generations(std::size_t count) noexcept {
     const Seq first = base_seq_ + generation_steps_ + 1;
     generation_steps_ += count;
@@ -177,19 +187,20 @@ class Branch {
   std::int64_t started_us_;
   Caller caller_;
   Seq base_seq_;
-  /// How many generations take_generations() gave. They need not be those of the commit: a node's
-  /// generation only has to change with every write (B6).
+  /// The number of generations that reserve_generations() has returned. They need not match the
+  /// generations assigned at commit, because a node's generation only has to change on every write
+  /// (B6).
   Seq generation_steps_ = 0;
-  /// The base, and the branch's own version. Both have a value until release_trees().
+  /// The base snapshot and the working tree. Both are set until release_trees().
   std::optional<store::Tree> base_;
   std::optional<store::Tree> work_;
   std::pmr::monotonic_buffer_resource arena_;
   std::vector<LoggedOperation> log_;
   std::vector<store::Change> changes_;
   std::size_t log_bytes_ = 0;
-  /// For callers with quotas only: hashes of the paths that were looked at, and what the branch
-  /// changed for each owner. Two paths with the same hash count as one. The set is ordered, because
-  /// guests choose the paths and could make a hash table slow.
+  /// Tracked only for callers with quotas: the hashes of the accessed paths, and the change in
+  /// usage per owner. Paths whose hashes collide count as one. The set is ordered because guests
+  /// choose the paths and could flood a hash table with collisions.
   std::set<std::uint64_t> touched_;
   NodeUsage made_;
   LastValues last_values_;
@@ -198,12 +209,11 @@ class Branch {
   std::optional<HashKey> key_;
   std::optional<BranchLogEntry> entry_;
   std::optional<Conflict> doomed_;
-  /// The changes and the base that the branch had when it was doomed, for the record of the
-  /// conflict.
+  /// The changes and the base at the time the branch was doomed, used to record the conflict.
   std::vector<store::Change> doomed_changes_;
   Seq doomed_base_seq_ = 0;
-  Seq holds_at_ = 0;            ///< the newest head for which holds_on() was true
-  std::unique_ptr<Move> move_;  ///< a rebase() that is not finished
+  Seq holds_at_ = 0;            ///< the latest head for which reads_unchanged_in() returned true
+  std::unique_ptr<Move> move_;  ///< set while a rebase() is in progress
 };
 
 }  // namespace vxs::transactions

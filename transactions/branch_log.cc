@@ -21,7 +21,7 @@ constexpr std::size_t kOperationEntry = 40;
 constexpr std::size_t kPermEntry = 12;
 constexpr std::uint8_t kPoisoned = 1;
 
-// No request can carry more. A relative path grows by "/local/domain/<id>/".
+// Upper bounds for a valid request. A relative path gains the prefix "/local/domain/<id>/".
 constexpr std::size_t kMaxPath = protocol::kMaxPayload + 20;
 constexpr std::size_t kMaxValue = protocol::kMaxPayload;
 constexpr std::size_t kMaxPerms = protocol::kMaxPayload / 3;  // "n0" and its NUL
@@ -46,7 +46,7 @@ class Writer {
   char* out_;
 };
 
-/// Takes fields off bytes that are long enough.
+/// Reads little-endian fields. The caller must ensure that enough bytes remain.
 class Reader {
  public:
   explicit Reader(std::string_view bytes) noexcept : rest_(bytes) {}
@@ -70,7 +70,7 @@ class Reader {
   std::string_view rest_;
 };
 
-// What the kind of operation has no use for is not written.
+// These two helpers omit fields that the operation's kind does not use.
 std::string_view value_of(const Operation& operation) noexcept {
   return operation.kind == OperationKind::kWrite ? operation.value : std::string_view{};
 }
@@ -89,7 +89,8 @@ bool is_canonical(std::string_view path, OperationKind kind) {
   return protocol::canonicalize_path(path, context, scratch).has_value();
 }
 
-/// The fields after the short entry, from an operation's `kind` on; nullptr, or what is wrong.
+/// Decodes the fields after the common header for an operation of the given `kind`. Returns an
+/// error message, or nullptr on success.
 const char* take_operation(Reader& in, std::uint8_t kind, store::PermTable& table,
                            BranchLogEntry& out) {
   Operation& operation = out.operation;
@@ -102,27 +103,29 @@ const char* take_operation(Reader& in, std::uint8_t kind, store::PermTable& tabl
   const std::size_t path_size = in.number<std::uint16_t>();
   const std::size_t value_size = in.number<std::uint16_t>();
   const std::size_t perm_count = in.number<std::uint16_t>();
-  if (in.number<std::uint16_t>() != 0) return "a field that is not used is set";
+  if (in.number<std::uint16_t>() != 0) return "reserved field is not zero";
   if (path_size > kMaxPath || value_size > kMaxValue || perm_count > kMaxPerms) {
-    return "larger than any request";
+    return "operation exceeds the maximum request size";
   }
   if (in.left() != path_size + value_size + perm_count * kPermEntry) {
-    return "the sizes do not add up";
+    return "field sizes do not match the entry size";
   }
   operation.path = in.bytes(path_size);
   operation.value = in.bytes(value_size);
-  if (!is_canonical(operation.path, operation.kind)) return "no canonical path";
-  if (out.ancestor_length > path_size) return "an ancestor longer than the path";
+  if (!is_canonical(operation.path, operation.kind)) return "path is not canonical";
+  if (out.ancestor_length > path_size) return "ancestor length exceeds the path length";
   const bool part = operation.kind == OperationKind::kDirectoryPart;
   const bool has_perms = operation.kind == OperationKind::kSetPerms;
   const bool whole =
       operation.kind == OperationKind::kDirectory && operation.names_room == kWholeDirectory;
   if (!part && (operation.offset != 0 || (operation.names_room != 0 && !whole))) {
-    return "a part of what has no parts";
+    return "offset or name capacity is set for an operation other than DIRECTORY_PART";
   }
-  if (operation.names_room > kMaxReply && !whole) return "more room than a reply has";
-  if (operation.kind != OperationKind::kWrite && value_size != 0) return "a value of no write";
-  if (has_perms != (perm_count != 0)) return "permissions where there are none, or none";
+  if (operation.names_room > kMaxReply && !whole)
+    return "name capacity exceeds the maximum reply size";
+  if (operation.kind != OperationKind::kWrite && value_size != 0)
+    return "value is set for an operation other than WRITE";
+  if (has_perms != (perm_count != 0)) return "missing or unexpected permissions";
 
   std::vector<protocol::PermEntry> entries(perm_count);
   for (auto& entry : entries) {
@@ -130,7 +133,7 @@ const char* take_operation(Reader& in, std::uint8_t kind, store::PermTable& tabl
     const auto access = in.number<std::uint8_t>();
     const auto zero = in.number<std::uint8_t>();
     if (access > static_cast<std::uint8_t>(protocol::Access::kBoth) || zero != 0) {
-      return "no permission entry";
+      return "invalid permission entry";
     }
     entry.access = static_cast<protocol::Access>(access);
     entry.incarnation = in.number<std::uint64_t>();
@@ -146,21 +149,23 @@ const char* take_whole(std::string_view bytes, store::PermTable& table, BranchLo
   const auto kind = in.number<std::uint8_t>();
   const auto flags = in.number<std::uint8_t>();
   const auto operation = in.number<std::uint8_t>();
-  if (in.number<std::uint8_t>() != 0) return "a field that is not used is set";
-  if (out.tx_id == 0) return "no transaction";
+  if (in.number<std::uint8_t>() != 0) return "reserved field is not zero";
+  if (out.tx_id == 0) return "transaction id is 0";
   if (kind < static_cast<std::uint8_t>(Kind::kStarted) ||
       kind > static_cast<std::uint8_t>(Kind::kEnded)) {
-    return "unknown kind of entry";
+    return "unknown entry kind";
   }
   if (flags > kPoisoned) return "unknown flags";
   out.kind = static_cast<Kind>(kind);
   out.poisoned = flags == kPoisoned;
   if (!out.has_operation()) {
-    if (bytes.size() != kShortEntry || operation != 0 || out.poisoned) return "too much";
+    if (bytes.size() != kShortEntry || operation != 0 || out.poisoned)
+      return "unexpected data in a start or end entry";
     return nullptr;
   }
-  if (bytes.size() < kOperationEntry) return "too short";
-  if (out.kind == Kind::kNotRun && !out.poisoned) return "not run, and not poisoned";
+  if (bytes.size() < kOperationEntry) return "entry is too short";
+  if (out.kind == Kind::kNotRun && !out.poisoned)
+    return "unexecuted operation lacks the poisoned flag";
   return take_operation(in, operation, table, out);
 }
 
@@ -214,9 +219,9 @@ void encode(const BranchLogEntry& entry, char* out) noexcept {
 
 tl::expected<BranchLogEntry, BranchLogError> take_entry(std::string_view& bytes,
                                                         store::PermTable& table) {
-  if (bytes.size() < kShortEntry) return failure(0, "too short");
+  if (bytes.size() < kShortEntry) return failure(0, "entry is too short");
   const std::size_t size = Reader(bytes).number<std::uint32_t>();
-  if (size < kShortEntry || size > bytes.size()) return failure(0, "the size cannot be");
+  if (size < kShortEntry || size > bytes.size()) return failure(0, "invalid entry size");
   BranchLogEntry entry;
   if (const char* wrong = take_whole(bytes.substr(0, size), table, entry)) {
     return failure(0, wrong);
@@ -227,7 +232,7 @@ tl::expected<BranchLogEntry, BranchLogError> take_entry(std::string_view& bytes,
 
 tl::expected<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
     std::string_view bytes, store::PermTable& table) {
-  std::vector<OpenTransaction> all;  // ended ones have id 0
+  std::vector<OpenTransaction> all;  // ended transactions are marked with id 0
   std::unordered_map<TxId, std::size_t> open;
   const std::size_t total = bytes.size();
   while (!bytes.empty()) {
@@ -236,12 +241,12 @@ tl::expected<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
     if (!entry) return failure(offset, entry.error().what);
     const auto found = open.find(entry->tx_id);
     if (entry->kind == Kind::kStarted) {
-      if (found != open.end()) return failure(offset, "started twice");
+      if (found != open.end()) return failure(offset, "transaction is already open");
       open.emplace(entry->tx_id, all.size());
       all.push_back(OpenTransaction{.id = entry->tx_id, .entries = {}});
       continue;
     }
-    if (found == open.end()) return failure(offset, "of a transaction that is not open");
+    if (found == open.end()) return failure(offset, "transaction is not open");
     OpenTransaction& transaction = all[found->second];
     if (entry->kind == Kind::kEnded) {
       transaction = {};

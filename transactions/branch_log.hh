@@ -1,30 +1,31 @@
-// The requests of a transaction as bytes that outlive the process. Branch::resume() makes the
-// transaction again from them.
+// Serialises the requests of open transactions so that they survive a daemon restart.
+// Branch::resume() restores a transaction from these entries.
 //
-// A log holds the transactions of one connection, interleaved as they came: one entry when a
-// transaction starts, one for every operation it executes, one when it ends. The log's owner knows
-// where it ends. Reading checks every entry, so any bytes may be given.
+// A log holds the transactions of one connection, interleaved in arrival order. There is one entry
+// for the start of a transaction, one for each operation and one for the end. The log does not
+// store its own length; its owner tracks that. The reader validates every entry and is safe on
+// arbitrary input.
 //
-// Little-endian. Every entry begins with
+// Integers are little-endian. Every entry starts with these fields (offset, size, meaning):
 //
 //   0  4  size of the entry
-//   4  4  transaction id, not 0
+//   4  4  transaction id, nonzero
 //   8  1  kind (BranchLogEntry::Kind)
-//   9  1  flags: bit 0 the transaction is poisoned from here on
+//   9  1  flags: bit 0 is set if the transaction is poisoned as of this entry
+//  10  1  operation (OperationKind); 0 in start and end entries
+//  11  1  0
 //
-// followed by two zero bytes, and nothing else where it starts or ends a transaction. One with an
-// operation goes on with
+// Start and end entries have no further fields. An operation entry continues with:
 //
-//  10  1  operation (OperationKind)        in place of the first zero
-//  12  2  length of the existing ancestor's path
-//  14  2  room for names (DIRECTORY_PART); 65535 for a DIRECTORY that may be long
-//  16  8  hash of the answer
+//  12  2  path length of the nearest existing ancestor
+//  14  2  capacity for names (DIRECTORY_PART); 65535 for a DIRECTORY that allows a large reply
+//  16  8  hash of the reply
 //  24  8  offset (DIRECTORY_PART)
 //  32  2  size of the path
 //  34  2  size of the value
 //  36  2  number of permission entries
 //  38  2  0
-//  40     path, value, permission entries: domid 2, access 1, 0, incarnation 8
+//  40     path, value, permission entries (2 bytes domid, 1 access, 1 zero, 8 incarnation)
 #pragma once
 
 #include <cstddef>
@@ -42,54 +43,57 @@ namespace vxs::transactions {
 
 struct BranchLogEntry {
   enum class Kind : std::uint8_t {
-    kStarted = 1,   ///< no operation yet
-    kExecuted = 2,  ///< answered as the tree says
-    kRefused = 3,   ///< by a limit; `answer` is the one it would have had without
-    kNotRun = 4,    ///< refused before the tree was asked, and that poisoned the transaction
-    kEnded = 5,     ///< committed or not: its entries mean nothing any more
+    kStarted = 1,   ///< the transaction started
+    kExecuted = 2,  ///< an operation was evaluated normally
+    kRefused = 3,   ///< denied by a quota; `reply_hash` covers the reply it would have had
+    kNotRun = 4,    ///< denied before evaluation, which poisoned the transaction
+    kEnded = 5,     ///< committed or aborted; its earlier entries are obsolete
   };
 
   TxId tx_id = 0;
   Kind kind = Kind::kStarted;
-  /// The transaction is poisoned from here on (Branch::poisoned()).
+  /// True if the transaction is poisoned as of this entry (Branch::poisoned()).
   bool poisoned = false;
-  /// For kExecuted, kRefused and kNotRun. The maker of the entry owns what the views point to.
+  /// Set for kExecuted, kRefused and kNotRun. The views point into memory that the entry's creator
+  /// owns.
   Operation operation{};
-  std::size_t ancestor_length = 0;  ///< as LoggedOperation's
-  std::uint64_t answer = 0;         ///< hash_answer(); 0 for kNotRun
+  std::size_t ancestor_length = 0;  ///< see LoggedOperation
+  std::uint64_t answer = 0;         ///< result of hash_reply(); 0 for kNotRun
 
   [[nodiscard]] bool has_operation() const noexcept {
     return kind != Kind::kStarted && kind != Kind::kEnded;
   }
 };
 
-/// Bytes encode() writes. 0: the operation is larger than any that a request can carry, and cannot
-/// be kept.
+/// Returns the number of bytes that encode() writes, or 0 if the operation is larger than any valid
+/// request and cannot be encoded.
 [[nodiscard]] std::size_t encoded_size(const BranchLogEntry& entry) noexcept;
-/// Writes the entry. REQUIRES: `out` has room for encoded_size(), which is not 0.
+/// Writes the entry to `out`. REQUIRES: encoded_size(entry) is nonzero and `out` has space for that
+/// many bytes.
 void encode(const BranchLogEntry& entry, char* out) noexcept;
 
-/// Damage: what is wrong (static text), and how far into the bytes.
+/// Describes a corrupt log: the byte offset of the invalid entry and a static message.
 struct BranchLogError {
   std::size_t offset = 0;
   std::string_view what;
 };
 
-/// Takes the first entry off `bytes`; its views point into them, its permissions come from `table`.
-/// What it gives is an operation that evaluate() takes. Errors: anything that encode() does not
-/// write for a request's operation; offset is 0, `bytes` is unchanged.
+/// Decodes the first entry and removes it from `bytes`. The entry's views point into the input, its
+/// permissions are interned in `table`, and its operation is safe to pass to evaluate(). Fails on
+/// any input that encode() would not produce for a valid request; the error's offset is then 0 and
+/// `bytes` is unchanged.
 [[nodiscard]] tl::expected<BranchLogEntry, BranchLogError> take_entry(std::string_view& bytes,
                                                                       store::PermTable& table);
 
-/// A transaction that is open at the end of a log.
+/// A transaction that is still open at the end of a log.
 struct OpenTransaction {
   TxId id = 0;
-  std::vector<BranchLogEntry> entries;  ///< those with operations, in order
+  std::vector<BranchLogEntry> entries;  ///< its operation entries, in order
 };
 
-/// The transactions that are open at the end of a log, in order of their starts. Views point into
-/// `bytes`. Errors: as take_entry(), and entries that do not follow from each other: a start of a
-/// transaction that is open, an operation or end of one that is not.
+/// Returns the transactions that are still open at the end of a log, in the order in which they
+/// started. Views point into `bytes`. Fails if decode_entry() fails, if an open transaction is
+/// started again, or if an operation or end entry refers to a transaction that is not open.
 [[nodiscard]] tl::expected<std::vector<OpenTransaction>, BranchLogError> read_branch_log(
     std::string_view bytes, store::PermTable& table);
 

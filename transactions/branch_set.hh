@@ -1,9 +1,9 @@
-// An open branch keeps an old version of the tree in memory (docs/architecture.md, "Transactions").
-// BranchSet moves the bases of branches to the head, the oldest first, when there are too many old
-// versions, when they take too much memory, or when they are some seconds old.
+// Bounds the memory that open transactions retain. Each open branch keeps an old version of the
+// tree alive (docs/architecture.md, "Transactions"). BranchSet rebases branches onto the head,
+// oldest first, when the old versions are too many, too large or too old.
 //
-// To move a base the branch's requests are replayed, which can take long. So the work is done in
-// portions between requests, and the limits may be exceeded for a while.
+// A rebase replays the branch's requests and can be slow. The work is therefore done in batches
+// between requests, and the limits may be exceeded temporarily.
 #pragma once
 
 #include <cstddef>
@@ -17,13 +17,14 @@
 namespace vxs::transactions {
 
 struct PinLimits {
-  std::size_t bases = 64;           ///< distinct versions that branches keep
-  std::size_t bytes = 16u << 20;    ///< memory of old versions at which bases are moved
-  std::int64_t age_us = 5'000'000;  ///< age at which a base is moved
-  std::size_t steps = 250;          ///< work of one call of enforce(), see steps_of()
+  std::size_t bases = 64;           ///< maximum number of distinct base versions
+  std::size_t bytes = 16u << 20;    ///< maximum memory retained by old versions
+  std::int64_t age_us = 5'000'000;  ///< maximum age of a base
+  std::size_t steps = 250;          ///< work budget per enforce() call; see step_cost()
 };
 
-/// The open branches of a daemon, by base. Remove a branch before you destroy it. One thread.
+/// The daemon's open branches, grouped by base. The set does not own them: remove a branch before
+/// destroying it. Not thread-safe.
 class BranchSet {
  public:
   explicit BranchSet(PinLimits limits) : limits_(limits) {}
@@ -34,15 +35,15 @@ class BranchSet {
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   [[nodiscard]] std::size_t bases() const noexcept { return groups_.size(); }
 
-  /// Moves bases until the limits are kept or a portion of work is done. True if there is more to
-  /// do: serve others, then call it again.
+  /// Rebases branches until the limits are met or the work budget is used up. Returns true if work
+  /// remains; the caller should then serve other clients and call it again.
   bool enforce(const Head& head, std::int64_t now_us);
-  /// Calls Branch::rebase() for a branch of this set.
+  /// Calls Branch::rebase() on a branch in this set and moves it to the group of its new base.
   std::size_t rebase(Branch& branch, const Head& head, std::size_t steps, std::int64_t now_us);
 
  private:
   struct Group {
-    std::int64_t opened_us = 0;  ///< when the first branch got this base
+    std::int64_t opened_us = 0;  ///< when the first branch joined this group
     std::unordered_set<Branch*> branches;
   };
   void take_out(Branch& branch, Seq base);
@@ -52,9 +53,10 @@ class BranchSet {
   PinLimits limits_;
   std::map<Seq, Group> groups_;
   std::size_t size_ = 0;
-  Branch* moving_ = nullptr;  ///< its rebase() is not finished
-  /// Memory that old versions and the branches' own changes took when all bases were at the head.
-  /// Moving bases cannot free it, so PinLimits::bytes counts only what was added since.
+  Branch* moving_ = nullptr;  ///< the branch whose rebase() is in progress
+  /// Snapshot memory, including the branches' own changes, measured the last time that all bases
+  /// were at the head. Rebasing cannot free it, so SnapshotLimits::bytes applies only to later
+  /// growth.
   std::size_t unmovable_bytes_ = 0;
 };
 

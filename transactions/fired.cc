@@ -22,17 +22,19 @@ constexpr std::size_t kUntouched = ~std::size_t{0};
 /// A path that a transaction changed.
 struct Named {
   std::string_view path;
-  const store::Node* before = nullptr;  ///< what was there
-  bool removed = false;                 ///< that node went
-  bool made = false;                    ///< there was none, and at the end there is
+  const store::Node* before = nullptr;  ///< the node before the transaction, if it existed
+  bool removed = false;                 ///< the existing node was removed
+  bool made = false;                    ///< the node did not exist before, but does afterwards
   std::size_t touched = kUntouched;
 };
 
-/// Operations that looked at this many bytes of a path above its node are remembered.
+/// If an operation's path extends more than this many bytes beyond its nearest existing ancestor,
+/// the path is cached so that the walk is not repeated.
 constexpr std::size_t kLongSearch = 16;
 
-/// In order of first touch: of each request the named node, then what had to be looked at above it
-/// (E2, E3). A log may name the same long path a thousand times, and none of those that changed.
+/// Sorts `changed` by first access. Each request accesses its own node first, then the ancestors up
+/// to the nearest existing one (E2, E3). The log may contain the same long path thousands of times
+/// without matching any changed path, so repeated walks are skipped.
 void sort_by_touch(std::vector<Named>& named, std::span<const LoggedOperation> log) {
   if (named.size() < 2 || log.empty()) return;
   HashCache hashes;
@@ -84,8 +86,8 @@ void fired_by_request(const store::Tree& before, std::span<const store::Change> 
 void fired_by_transaction(const store::Tree& before, std::span<const store::Change> changes,
                           std::span<const LoggedOperation> log, std::vector<Fired>& out) {
   std::vector<Named> named;
-  std::map<std::string_view, std::size_t> places;  // in `named`
-  // Those that are made, for removals only; ordered, so that a subtree is a range.
+  std::map<std::string_view, std::size_t> places;  // path -> index in `changed`
+  // The created paths, tracked only if there are removals. Ordered, so that a subtree is a range.
   std::map<std::string_view, std::size_t> made;
   const bool removes = std::any_of(changes.begin(), changes.end(), [](const auto& change) {
     return change.kind == store::ChangeKind::kRemove;
@@ -113,8 +115,8 @@ void fired_by_transaction(const store::Tree& before, std::span<const store::Chan
   }
   sort_by_touch(named, log);
   for (const Named& one : named) {
-    // Made and unmade: nothing happened (D13). Changed, then gone with an ancestor: it fires like
-    // any change (D4).
+    // A node that was created and removed again does not fire (D13). A node that was changed and
+    // then removed with an ancestor fires like any other change (D4).
     if (one.before == nullptr && !one.made) continue;
     out.push_back(
         Fired{.path = one.path,

@@ -1,4 +1,5 @@
-// Which paths a commit reports to watches, in which order (conformance D4..D13).
+// Computes the paths for which a commit fires watches, and their order (conformance D4..D13). All
+// functions append their results to `out`.
 #pragma once
 
 #include <span>
@@ -13,32 +14,33 @@
 
 namespace vxs::transactions {
 
-/// One reported path. Views point into the changes.
+/// A path for which watches fire. `path` points into the commit's changes.
 struct Fired {
   std::string_view path;
-  /// The node (and its subtree) was there before and is removed: watches exactly on nodes below
-  /// hear of theirs too (D5, D6).
+  /// True if the node existed and is removed with its subtree. Watches registered on removed
+  /// descendants then fire too (D5, D6).
   bool removed = false;
-  /// Removals: subtree before root, as outside a transaction (D5), or root first (D11).
+  /// The event order for a removal: descendants first, as outside a transaction (D5), or the root
+  /// of the subtree first (D11).
   bool children_first = false;
-  /// The list the node had before, for D7 and D8; empty if it did not exist.
+  /// The node's permissions before the change (D7, D8). Empty if the node did not exist.
   store::PermRef old_perms;
 };
 
-/// For a request outside a transaction, on the tree *before* its changes: the explicitly named
-/// path, once.
+/// Handles a request outside a transaction. Reports the path that the request named, once, but not
+/// implicitly created ancestors. `before` is the tree before the changes.
 void fired_by_request(const store::Tree& before, std::span<const store::Change> changes,
                       std::vector<Fired>& out);
 
-/// For a transaction, on the head *before* its changes: every explicitly named path once, in the
-/// order in which the transaction first touched them (D11); nothing for what it made and removed
-/// again (D13).
+/// Handles a transaction. Reports each explicitly named path once, in the order in which the
+/// transaction first accessed them (D11). Nodes that it created and removed again are not reported
+/// (D13). `before` is the head before the changes.
 void fired_by_transaction(const store::Tree& before, std::span<const store::Change> changes,
                           std::span<const LoggedOperation> log, std::vector<Fired>& out);
 
-/// For a record that is replayed, on the tree *before* it: what its commit reported. Only the
-/// order of a transaction's paths may differ: what it read before is not in the record, so they
-/// come as they were first changed.
+/// Handles a replayed journal record. Reports the same paths as the original commit. The order may
+/// differ for a transaction: the record does not contain its reads, so paths are ordered by their
+/// first change. `before` is the tree before the record.
 void fired_by_record(const store::Tree& before, const store::CommitRecord& record,
                      std::vector<Fired>& out);
 

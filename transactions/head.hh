@@ -1,5 +1,5 @@
-// The live tree: the newest version, the authors of recent changes, and the memory that snapshots
-// pin.
+// The current version of the tree. Also tracks the authors of recent changes and the memory that
+// snapshots retain.
 #pragma once
 
 #include <cstdint>
@@ -11,37 +11,39 @@
 
 namespace vxs::transactions {
 
-/// Owner of the head version. One thread.
+/// Owns the current version of the tree. Not thread-safe.
 class Head {
  public:
-  /// `stats` and `table` must outlive the Head; `tree` is its first version, of commit `seq` (0:
-  /// none yet).
+  /// `tree` is the initial version and `seq` the sequence number of its last commit, or 0 if there
+  /// is none. `stats` and `table` must outlive the Head.
   Head(store::TreeStats& stats, store::PermTable& table, store::Tree tree, Seq seq);
 
   [[nodiscard]] const store::Tree& tree() const noexcept { return tree_; }
   [[nodiscard]] store::PermTable& perm_table() const noexcept { return table_; }
-  /// Seq of the newest *commit* record: it names this version of the tree.
+  /// The sequence number of the latest commit record, which identifies this version of the tree.
+  /// Other record types do not advance it.
   [[nodiscard]] Seq seq() const noexcept { return seq_; }
 
-  /// Applies a commit's changes as version `seq`. The changes were evaluated on this very version,
-  /// so they fit; false means that they did not (a bug in the caller): the tree then holds the
-  /// runs before the misfit (store::run_length()).
+  /// Applies a commit's changes to produce version `seq`. The changes must have been evaluated
+  /// against the current version. Returns false if a change cannot be applied, which is a bug in
+  /// the caller; the runs (store::run_length()) before that change remain applied.
   [[nodiscard]] bool commit(std::span<const store::Change> changes, Seq seq, DomId author);
 
-  /// From now on `ledger` hears of every change of this head. The ledger counts existing nodes
-  /// itself (NodeLedger::add_tree), and must outlive the Head. nullptr: no ledger.
+  /// Reports all future changes to `ledger`, which must outlive the Head. Existing nodes are not
+  /// reported; count them with NodeLedger::add_tree(). Pass nullptr to stop reporting.
   void set_ledger(NodeLedger* ledger) noexcept { ledger_ = ledger; }
 
-  /// An earlier version as a Head of its own, without recent changes: for moving bases to it.
+  /// Wraps an earlier version in a separate Head, for use as a rebase target. The result has no
+  /// recent changes.
   [[nodiscard]] Head at(store::Tree tree, Seq seq) const {
     return {stats_, table_, std::move(tree), seq};
   }
 
-  /// The recent changes and their authors, to name the cause of a conflict.
+  /// The recent changes and their authors, used to identify the cause of a conflict.
   [[nodiscard]] const RecentChanges& recent_changes() const noexcept { return recent_; }
 
-  /// Bytes of nodes that only snapshots keep alive (bases and overlays of branches, a checkpoint in
-  /// progress).
+  /// Returns the size in bytes of the nodes that only snapshots keep alive: the bases and working
+  /// trees of branches, and any checkpoint in progress.
   [[nodiscard]] std::size_t pinned_bytes() const noexcept;
 
  private:

@@ -13,15 +13,15 @@ bool above(std::uint64_t value, std::uint64_t limit) noexcept {
   return limit != 0 && value > limit;
 }
 
-/// The size of the largest node a request writes, the parent of a new one included (G3); 0 where
-/// size does not matter.
+/// Returns the size of the largest node that a request writes, including the parent of a new node
+/// (G3). Returns 0 if the node-size quota does not apply.
 std::size_t largest_node(const store::Tree& tree, std::span<const Change> changes) {
   const Change& first = changes.front();
   const auto found = tree.lookup(first.path);
   if (found.node == nullptr && first.kind != ChangeKind::kCreate) return 0;
   switch (first.kind) {
     case ChangeKind::kRemove:
-      return 0;  // B4: must succeed whatever the parent's size
+      return 0;  // B4: a removal must succeed regardless of the parent's size
     case ChangeKind::kWrite:
       return node_size(found.node->perms()->entries().size(), first.value.size(),
                        found.node->child_names_bytes());
@@ -55,7 +55,7 @@ bool node_too_large(Limits& limits, const Owner& self, const store::Tree& tree,
 
 bool too_many_nodes(const Limits& limits, const Caller& caller, const NodeUsage& made) noexcept {
   const std::int64_t more = made.of({caller.domid, caller.incarnation}).nodes;
-  // What came from elsewhere (G4) does not stop who makes no more.
+  // A domain that was given nodes beyond its quota (G4) can still commit if it adds none.
   return more > 0 && above(limits.nodes_owned() + static_cast<std::uint64_t>(more), limits.nodes());
 }
 
@@ -109,7 +109,7 @@ std::optional<Error> merge_refused_by_limits(Limits& limits, const Caller& calle
       return Error::kNospc;
     }
     made.changing_request(head, run);
-    // The commit will say so.
+    // If the change cannot be applied, leave it to the commit to report the failure.
     if (!head.apply_run(run, generation + 1, 1)) return std::nullopt;
     generation += run.size();
   }

@@ -1,4 +1,4 @@
-// What a guest's requests may make of the tree (conformance G1..G4, G6, E9, E10).
+// Quota checks for guest requests that modify the tree (conformance G1..G4, G6, E9, E10).
 #pragma once
 
 #include <cstdint>
@@ -13,46 +13,52 @@
 
 namespace vxs::transactions {
 
-/// What a limit is about.
+/// The resources that these quotas limit.
 enum class Resource : std::uint8_t { kNodes, kNodeSize, kTransactionNodes, kMemory };
 
-/// The limits of one caller and what counts against them now. Every limit is allowed exactly (G2);
-/// 0 is none. For callers that are not limited (G1) there is no Limits at all.
+/// The interface to a caller's quotas and current usage. Limits are inclusive (G2), and 0 means
+/// unlimited. Callers that are exempt from quotas (G1) have no Limits object.
 class Limits {
  public:
   virtual ~Limits() = default;
   [[nodiscard]] virtual std::uint64_t nodes() const noexcept = 0;
   [[nodiscard]] virtual std::uint64_t node_size() const noexcept = 0;
   [[nodiscard]] virtual std::uint64_t transaction_nodes() const noexcept = 0;
-  /// Nodes the caller owns in the head.
+  /// The number of nodes that the caller owns in the head.
   [[nodiscard]] virtual std::uint64_t nodes_owned() const noexcept = 0;
-  /// May so many bytes more be charged to `owner`, who may be another domain?
+  /// Returns true if `bytes` more bytes can be charged to `owner`, which may be another domain.
   [[nodiscard]] virtual bool has_memory(const Owner& owner, std::uint64_t bytes) const noexcept = 0;
-  /// So much was asked for of what binds a single request or transaction.
+  /// Records the usage of a per-request or per-transaction resource, to track its peak.
   virtual void saw(Resource resource, std::uint64_t value) noexcept = 0;
-  /// The limit stopped something; `owner` of the memory, else the caller.
+  /// Records that a quota was exceeded. For kMemory, `owner` is the domain that would have been
+  /// charged; otherwise it is the caller.
   virtual void refused(Resource resource, const Owner& owner) = 0;
 };
 
-/// May the changes of one request, evaluated on `tree`, be made? `pending`: what its transaction
-/// has changed before, nullptr outside one. Removing and writing less is always allowed (G4).
-/// Errors: kNospc for node-size or nodes, kNomem for the memory of an owner (not inside a
-/// transaction: it is charged for what it keeps).
+/// Checks the changes of one request, evaluated on `tree`, against the quotas. `pending` is the
+/// usage from the earlier requests of the transaction, or nullptr outside a transaction. Removing
+/// nodes and shrinking values is always allowed (G4).
+///
+/// Returns nullopt if the request is allowed, kNospc if it exceeds the node-size or nodes quota,
+/// and kNomem if it exceeds an owner's memory quota. Memory is not checked inside a transaction,
+/// where the branch charges the caller instead.
 [[nodiscard]] std::optional<protocol::Error> refused_by_limits(
     Limits& limits, const Caller& caller, const store::Tree& tree,
     std::span<const store::Change> changes, const NodeUsage* pending);
 
-/// May a whole transaction's changes be made on `head`, which is not the version they were made on
-/// first (B13)? O(changes). Errors: kNospc, kNomem as others_refuse().
+/// Checks all changes of a transaction against the quotas when they are merged into a `head` that
+/// is newer than the transaction's base (B13). Takes O(changes) time. Returns nullopt if they are
+/// allowed, kNospc for the node-size or nodes quota, or kNomem as in check_other_owners_memory().
 [[nodiscard]] std::optional<protocol::Error> merge_refused_by_limits(
     Limits& limits, const Caller& caller, store::Tree head, std::span<const store::Change> changes);
 
-/// G6: do other domains own more, by what the transaction made, than they have memory for? Within
-/// the transaction only the caller is charged, for what it keeps. Errors: kNomem.
+/// Returns kNomem if a transaction's usage `delta` would push another domain over its memory quota
+/// (G6). This is checked at commit, because only the caller is charged while the transaction is
+/// open.
 [[nodiscard]] std::optional<protocol::Error> others_refuse(Limits& limits, const Caller& caller,
                                                            const NodeUsage& made);
 
-/// B13: would the caller own too many nodes with those the transaction made?
+/// Returns true if a transaction's usage `delta` would push the caller over its nodes quota (B13).
 [[nodiscard]] bool too_many_nodes(const Limits& limits, const Caller& caller,
                                   const NodeUsage& made) noexcept;
 

@@ -9,7 +9,6 @@ std::int64_t bytes_of(std::string_view path, const store::Node& node) noexcept {
   return static_cast<std::int64_t>(node_size(node) + path.size());
 }
 
-/// What a child's name takes of its parent's record.
 bool is_special(std::string_view path) noexcept { return path.empty() || path.front() != '/'; }
 
 }  // namespace
@@ -81,7 +80,7 @@ void NodeLedger::changing_request(const store::Tree& before,
                                   std::span<const store::Change> changes) {
   if (changes.empty()) return;
   changing(before, changes.front());
-  // More than one are a chain of new nodes, each the parent of the next (B2).
+  // A request with several changes creates a chain of nodes, each the parent of the next (B2).
   for (std::size_t i = 1; i < changes.size(); ++i) {
     adjust(owner_of(*changes[i - 1].perms), 0,
            static_cast<std::int64_t>(name_size(changes[i].path)));

@@ -1,5 +1,5 @@
-// How many nodes each domain owns, and how many bytes of them (conformance G3, G6, G10). Counts
-// follow the changes, in time proportional to what changes.
+// Tracks the number and the total size of the nodes that each domain owns (conformance G3, G6,
+// G10). The counts are updated incrementally, in time proportional to the size of each change.
 #pragma once
 
 #include <cstddef>
@@ -14,7 +14,7 @@
 
 namespace vxs::transactions {
 
-/// The life of a domain that owns a node: the first entry of its permission list.
+/// The domain instance that owns a node, taken from the first entry of its permission list.
 struct Owner {
   DomId domid = 0;
   Incarnation incarnation = 0;
@@ -22,33 +22,38 @@ struct Owner {
 };
 [[nodiscard]] Owner owner_of(const store::PermSet& perms) noexcept;
 
-/// Table G's node-size: 16 + 8 * permissions + value + the children's names with their NULs.
+/// Returns the size that the node-size quota limits (conformance section G). `perms` is the number
+/// of permission entries, `value` the length of the value, and `child_names` the total length of
+/// the children's names including their NULs.
 [[nodiscard]] constexpr std::size_t node_size(std::size_t perms, std::size_t value,
                                               std::size_t child_names) noexcept {
   return 16 + 8 * perms + value + child_names;
 }
 [[nodiscard]] std::size_t node_size(const store::Node& node) noexcept;
-/// What a node adds to its parent's size: its name and a NUL.
+/// Returns the number of bytes that a node adds to its parent's size: its name and a NUL.
 [[nodiscard]] constexpr std::size_t name_size(std::string_view path) noexcept {
   return path.size() - path.rfind('/');
 }
 
-/// Turns changes of a tree into differences for each owner. Special nodes have no owner.
+/// Converts tree changes into per-owner usage deltas, which subclasses receive through adjust().
+/// Special nodes are not charged to any owner.
 class NodeLedger {
  public:
   virtual ~NodeLedger() = default;
 
-  /// Call with the tree as it is just before the change is applied to it. A change that does not
-  /// fit counts nothing. O(depth); a removal O(nodes removed).
+  /// Accounts for one change. `before` is the tree immediately before the change is applied. A
+  /// change that cannot be applied is ignored. Takes O(depth) time, or O(nodes removed) for a
+  /// removal.
   void changing(const store::Tree& before, const store::Change& change);
-  /// The changes of one request (transactions::evaluate()) on the tree it was evaluated on: the
-  /// same as changing() for each, without applying those between.
+  /// Accounts for the changes that evaluate() produced for one request on the tree `before`.
+  /// Equivalent to calling record_change() for each change, but needs no intermediate trees.
   void changing_request(const store::Tree& before, std::span<const store::Change> changes);
-  /// Counts a whole tree. O(nodes).
+  /// Accounts for all nodes of `tree`. Takes O(nodes) time.
   void add_tree(const store::Tree& tree);
 
  protected:
-  /// `owner` now owns so much more or less. `bytes`: node sizes plus path lengths (G6).
+  /// Adds the deltas, which may be negative, to the usage of `owner`. `bytes` is the sum of node
+  /// sizes and path lengths (G6).
   virtual void adjust(const Owner& owner, std::int64_t nodes, std::int64_t bytes) = 0;
 
  private:
@@ -56,7 +61,7 @@ class NodeLedger {
   void removed(const store::Tree& before, std::string_view path);
 };
 
-/// Plain sums.
+/// A ledger that sums the deltas per owner.
 class NodeUsage final : public NodeLedger {
  public:
   struct Share {
@@ -64,7 +69,7 @@ class NodeUsage final : public NodeLedger {
     std::int64_t bytes = 0;
     friend bool operator==(const Share&, const Share&) = default;
   };
-  /// Nothing for an owner whose sums are zero.
+  /// Owners whose totals are both zero are omitted.
   [[nodiscard]] const std::map<Owner, Share>& shares() const noexcept { return shares_; }
   [[nodiscard]] Share of(const Owner& owner) const;
 

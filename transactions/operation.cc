@@ -17,7 +17,7 @@ constexpr std::string_view kOk{"OK\0", 3};
 Answer failure(Error error) { return Answer{.ok = false, .error = error, .data = {}}; }
 Answer success(std::string_view data = kOk) { return Answer{.ok = true, .data = data}; }
 
-/// C14: the error for a caller that lacks the needed rights, or names a missing node.
+/// Returns the error for a missing node or insufficient rights (C14).
 Answer refuse(const Tree::Lookup& found, const Caller& caller, Rights wanted) {
   const bool may_know = (rights_of(caller, *found.ancestor->perms()) & wanted) != 0;
   if (found.node == nullptr && may_know) return failure(Error::kNoent);
@@ -45,7 +45,7 @@ Answer directory_part(const store::Node& node, const Operation& operation, std::
   scratch.assign(digits, static_cast<std::size_t>(end - digits));
   scratch.push_back('\0');
   const std::size_t generation_length = scratch.size();
-  // One byte stays free for the mark of the list's end (B6).
+  // Reserve one byte for the end-of-list marker (B6).
   const std::size_t room =
       operation.names_room != 0 ? operation.names_room : kMaxReply - generation_length - 1;
   const bool at_end = operation.offset >= node.child_names_bytes() ||
@@ -63,7 +63,8 @@ Answer get_perms(const store::Node& node, std::string& scratch) {
   return success(scratch);
 }
 
-/// C10: the nearest existing ancestor's list; an unprivileged creator becomes the owner.
+/// Returns the permissions for a new node (C10): those of the nearest existing ancestor, except
+/// that an unprivileged creator becomes the owner.
 store::PermRef inherited(const store::Node& ancestor, store::PermTable& table,
                          const Caller& caller) {
   if (caller.privileged) return ancestor.perms();
@@ -80,7 +81,7 @@ store::PermRef inherited(const store::Node& ancestor, store::PermTable& table,
 void create(const Tree::Lookup& found, store::PermTable& table, const Caller& caller,
             std::string_view path, std::string_view value, std::vector<Change>& changes) {
   const store::PermRef perms = inherited(*found.ancestor, table, caller);
-  // "/" has length 1 and is its own separator.
+  // If the ancestor is "/", its only character is also the first separator.
   std::size_t end = found.ancestor_length == 1 ? 0 : found.ancestor_length;
   while (end < path.size()) {
     end = path.find('/', end + 1);
@@ -117,7 +118,7 @@ Answer remove(const Tree::Lookup& found, const Caller& caller, std::string_view 
               std::vector<Change>& changes) {
   if (!has_all(caller, *found.ancestor, kRightWrite)) return failure(Error::kAcces);
   if (found.node == nullptr) {
-    // The parent exists exactly if only the last component is missing (B4).
+    // The parent exists if and only if only the last component is missing (B4).
     const std::size_t parent = path.rfind('/');
     const bool parent_exists = found.ancestor_length >= (parent == 0 ? 1 : parent);
     return parent_exists ? success() : failure(Error::kNoent);

@@ -1,6 +1,6 @@
-// The eight store requests, evaluated against one version of the tree
-// (conformance B1..B8, C10..C15). Pure: the tree is only read, what the request
-// would do comes out as a list of changes.
+// Evaluates the eight requests that read or modify nodes against one version of the tree
+// (conformance B1..B8, C10..C15). Evaluation never modifies the tree; it returns the request's
+// effect as a list of changes.
 #pragma once
 
 #include <cstdint>
@@ -16,8 +16,8 @@
 
 namespace vxs::transactions {
 
-/// Kinds from kWrite on change the tree. A transaction's log stores these numbers, and
-/// branch_log.cc takes none above kSetPerms.
+/// kWrite and all later kinds modify the tree. The numeric values are stored in transaction logs,
+/// and branch_log.cc rejects values above kSetPerms.
 enum class OperationKind : std::uint8_t {
   kRead,
   kDirectory,
@@ -29,48 +29,49 @@ enum class OperationKind : std::uint8_t {
   kSetPerms,
 };
 
-/// The request's name on the wire, "READ" and so on.
+/// Returns the protocol name of the request, such as "READ".
 [[nodiscard]] std::string_view operation_name(OperationKind kind) noexcept;
 
-/// A store request after its payload was parsed. The views belong to the caller.
+/// A parsed request. The caller owns the memory that the views point to.
 struct Operation {
   OperationKind kind = OperationKind::kRead;
-  /// Canonical absolute path; "@introduceDomain" or "@releaseDomain" for the two permission
-  /// requests only.
+  /// A canonical absolute path. GET_PERMS and SET_PERMS also accept "@introduceDomain" and
+  /// "@releaseDomain".
   std::string_view path;
-  std::string_view value;    ///< kWrite
-  store::PermRef perms;      ///< kSetPerms, with incarnations bound
-  std::uint64_t offset = 0;  ///< kDirectoryPart: byte offset into the list of names
-  /// kDirectoryPart: room for names; 0 lets the generation's length decide (B6). A replay passes
-  /// the room the first evaluation had, or a longer generation would look like another answer.
-  /// kDirectory: 0, or kWholeDirectory.
+  std::string_view value;    ///< for kWrite
+  store::PermRef perms;      ///< for kSetPerms; incarnations are filled in
+  std::uint64_t offset = 0;  ///< for kDirectoryPart: byte offset into the list of names
+  /// For kDirectoryPart, the number of bytes available for names, or 0 to derive it from the length
+  /// of the generation (B6). A replay passes the capacity of the original evaluation, because a
+  /// longer generation could otherwise change the reply. For kDirectory, 0 or kLargeDirectory.
   std::size_t names_room = 0;
 };
 
-/// The answer to an operation.
+/// The reply to an operation.
 struct Answer {
   bool ok = false;
-  protocol::Error error = protocol::Error::kInval;  ///< if !ok
-  /// Reply payload if ok. Points into the tree, the scratch string or static memory; valid until
-  /// one of them changes.
+  protocol::Error error = protocol::Error::kInval;  ///< valid if !ok
+  /// The reply payload, if ok. Points into the tree, the scratch string or static memory, and is
+  /// valid until the tree or the scratch string changes.
   std::string_view data;
-  /// kDirectoryPart: length of the generation in front of the names, its NUL included.
+  /// For kDirectoryPart, the length of the generation that precedes the names, including its NUL.
   std::size_t generation_length = 0;
 };
 
-/// Longest reply payload (A6, B0.6).
+/// The maximum size of a reply payload in bytes (A6, B0.6).
 inline constexpr std::size_t kMaxReply = 4096;
 
-/// Marks a DIRECTORY that may be answered with protocol::kMaxLongDirectory bytes. The value fits
-/// the two bytes that a branch's log has for it.
+/// A value of Operation::names_capacity that allows a DIRECTORY reply of up to
+/// protocol::kMaxLargeDirectoryReply bytes. It fits the 16-bit field in the branch log.
 inline constexpr std::size_t kWholeDirectory = 65'535;
 
-/// Evaluates `operation` for `caller` on `tree`. Appends to `changes` what it does to the tree
-/// (views into the operation's strings and `tree`'s permissions); a failed or reading operation
-/// appends nothing. `scratch` is overwritten. New permission lists come from `table`.
+/// Evaluates `operation` for `caller` on `tree` and appends the resulting changes to `changes`.
+/// Reads and failed operations append nothing. The changes refer to the operation's strings and to
+/// the permissions in `tree`. New permission lists are interned in `table`. `scratch` is
+/// overwritten.
 ///
-/// Errors: kAcces, kNoent by C14; k2big for an answer over 4096 bytes; kInval for RM of "/";
-/// kPerm when an unprivileged caller changes the owner.
+/// Errors: kAcces or kNoent as specified by C14; k2big if the reply is too large (normally over
+/// 4096 bytes); kInval for RM of "/"; kPerm if an unprivileged caller tries to change the owner.
 [[nodiscard]] Answer evaluate(const store::Tree& tree, store::PermTable& table,
                               const Caller& caller, const Operation& operation,
                               std::vector<store::Change>& changes, std::string& scratch);

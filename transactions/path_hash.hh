@@ -1,5 +1,5 @@
-// Hashes of paths, made component by component: those of a path and of everything above it cost one
-// walk, as do those of a request's chain of new nodes.
+// Incremental path hashes, computed component by component. One walk yields the hashes of a path
+// and all its ancestors, and therefore of the whole chain of nodes that a request creates.
 #pragma once
 
 #include <algorithm>
@@ -12,13 +12,13 @@
 
 namespace vxs::transactions {
 
-/// A special node's name stands for a path of one component.
+/// The hash of a path. A special name is hashed as a path with one component.
 class PathHash {
  public:
-  /// Of "/".
+  /// Constructs the hash of "/".
   constexpr PathHash() noexcept = default;
-  /// Calls visit(hash of the prefix, length of the prefix) for "/" (length 1; not for special
-  /// nodes) and then for each prefix that is a path, the whole path last.
+  /// Calls visit(hash, prefix length) for each ancestor of `path`, starting with "/" (length 1),
+  /// and finally for `path` itself. A special name is visited once, without "/".
   template <typename Visit>
   static void along(std::string_view path, const Visit& visit) {
     PathHash hash;
@@ -51,14 +51,16 @@ class PathHash {
   std::uint64_t value_ = 0x9e3779b97f4a7c15U;
 };
 
-/// Hashes of many paths of one subtree, absolute ones only.
+/// Hashes many absolute paths in one subtree efficiently by reusing the prefix that each path
+/// shares with the previous one.
 class HashCache {
  public:
   PathHash of(std::string_view path) {
     return cache_.follow(path,
                          [](PathHash above, std::string_view name) { return above.child(name); });
   }
-  /// visit(hash, length of the path) as PathCache::upwards(), from of()'s last path on.
+  /// Calls visit(hash, path length) for the path last passed to of() and then for each of its
+  /// ancestors, until `visit` returns false. See store::PathCache::upwards().
   template <typename Visit>
   void upwards(const Visit& visit) const {
     cache_.upwards(visit);

@@ -7,8 +7,8 @@
 namespace vxs::transactions {
 
 void RecentChanges::add(std::span<const store::Change> run, Seq seq, DomId author) {
-  // A conflict below a new chain of nodes is found by the chain's first node, which is above all
-  // others.
+  // The first node of a new chain is an ancestor of all the others, so recording it is enough to
+  // match a conflict anywhere in the chain.
   const store::Change& change = run.front();
   PathHash parent;
   PathHash path;

@@ -1,5 +1,5 @@
-// The last few thousand changes of the head, by path: enough to say who stood in a transaction's
-// way ("why EAGAIN?" always has an answer).
+// Records the most recent changes to the head by path, so that a transaction conflict (EAGAIN) can
+// be attributed to a commit and its author.
 #pragma once
 
 #include <cstddef>
@@ -14,8 +14,8 @@
 
 namespace vxs::transactions {
 
-/// A ring of fixed size. Paths are kept as hashes: two that collide can name the wrong commit in a
-/// message, and nothing else.
+/// A fixed-size ring buffer of changes. Paths are stored as hashes; a collision can only cause a
+/// diagnostic to name the wrong commit. Not thread-safe.
 class RecentChanges {
  public:
   struct Culprit {
@@ -23,13 +23,16 @@ class RecentChanges {
     DomId author = 0;
   };
 
-  /// Adds the changes of one run (store::run_length()) as one entry, so that a path of a thousand
-  /// new nodes does not push out older changes. O(bytes of the first path).
+  /// Records a run of changes (store::run_length()) as a single entry, so that creating a deep
+  /// chain of nodes does not evict older changes. Takes time linear in the length of the first
+  /// path.
   void add(std::span<const store::Change> run, Seq seq, DomId author);
 
-  /// The newest commit after `since` that made, removed or gave other permissions to a node on the
-  /// way to `path`, wrote the node itself (if `value` counts), or changed its child set (if
-  /// `children` counts).
+  /// Returns the latest commit after `since` that did any of the following, or nullopt if none is
+  /// recorded:
+  /// - created, removed or changed the permissions of `path` or one of its ancestors
+  /// - wrote the value of `path`, if `match_value` is set
+  /// - added or removed a child of `path`, if `match_children` is set
   [[nodiscard]] std::optional<Culprit> last_that_touched(std::string_view path, bool value,
                                                          bool children, Seq since) const;
 
@@ -38,7 +41,7 @@ class RecentChanges {
   struct Entry {
     Seq seq = 0;
     std::uint64_t path = 0;
-    std::uint64_t parent = 0;  ///< of what is made or removed, else 0
+    std::uint64_t parent = 0;  ///< hash of the parent path for a creation or removal, otherwise 0
     DomId author = 0;
     store::ChangeKind kind = store::ChangeKind::kWrite;
   };

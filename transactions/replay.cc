@@ -10,7 +10,7 @@ namespace {
 using store::Node;
 using store::Tree;
 
-/// Steps through two versions along one path, side by side.
+/// Walks the same path in two versions of the tree in lockstep.
 class Pair {
  public:
   Pair(const Tree& base, const Tree& head, std::string_view path) : rest_(path) {
@@ -29,7 +29,7 @@ class Pair {
   [[nodiscard]] const Node* head() const noexcept { return head_; }
   [[nodiscard]] bool at_end() const noexcept { return rest_.empty(); }
 
-  /// Requires that both nodes exist and the path goes on.
+  /// Moves to the next component. REQUIRES: both nodes exist and !at_end().
   void descend() {
     const std::size_t slash = rest_.find('/');
     const std::string_view name = rest_.substr(0, slash);
@@ -44,8 +44,8 @@ class Pair {
   std::string_view rest_;
 };
 
-/// The named node exists in both, with equal permissions: is what this kind of request looks at the
-/// same?
+/// Given a node that exists with equal permissions in both versions, returns true if the data that
+/// this kind of request reads is known to be equal.
 bool same_for(OperationKind kind, const Node& base, const Node& head) {
   if (base.generation() == head.generation()) return true;
   switch (kind) {
@@ -53,9 +53,9 @@ bool same_for(OperationKind kind, const Node& base, const Node& head) {
       return base.value() == head.value();
     case OperationKind::kDirectory:
     case OperationKind::kDirectoryPart:
-      return false;  // child sets are the replay's business
+      return false;  // comparing the child lists is left to the replay
     default:
-      return true;  // decided by existence and permissions alone
+      return true;  // the reply depends only on existence and permissions
   }
 }
 
@@ -74,9 +74,9 @@ bool facts_equal(const Tree& base, const Tree& head, const Operation& operation)
   Pair at(base, head, operation.path);
   if (at.base() == nullptr || at.head() == nullptr) return at.base() == at.head();
   while (true) {
-    if (at.base() == at.head()) return true;  // one and the same subtree
-    // The branch may have removed nodes on this path itself, so any ancestor's list may have
-    // decided what it was told (C14) or what a node of its own inherited (C10).
+    if (at.base() == at.head()) return true;  // both versions share this subtree
+    // The branch may itself have removed nodes on this path, so the permissions of any ancestor may
+    // have determined a reply (C14) or been inherited by a new node (C10).
     if (!(at.base()->perms() == at.head()->perms())) return false;
     if (at.at_end()) return same_for(operation.kind, *at.base(), *at.head());
     at.descend();
@@ -95,7 +95,8 @@ Conflict blame(const Tree& base, Seq base_seq, const Head& head, const Operation
     conflict.blocking_domid = culprit->author;
     return conflict;
   }
-  // Too long ago to be remembered: the deepest node on the way that changed says when.
+  // The change is no longer in the ring buffer. Fall back to the generation of the deepest changed
+  // node on the path.
   conflict.blocking_seq = head.seq();
   Pair at(base, head.tree(), operation.path);
   while (at.base() != nullptr && at.head() != nullptr && at.base() != at.head()) {

@@ -1,4 +1,5 @@
-// Does a request's answer still hold on another version of the tree?
+// Detects transaction conflicts by checking whether logged requests produce the same replies on
+// another version of the tree.
 #pragma once
 
 #include <cstddef>
@@ -16,66 +17,68 @@
 
 namespace vxs::transactions {
 
-/// True if everything that can decide `operation`'s answer is equal in both versions: the quick way
-/// to know, O(components). False says nothing: a replay decides. `base` and `head` are of one
-/// family.
+/// A fast check, in O(path components), that avoids a replay. Returns true if all state that can
+/// affect the reply to `operation` is equal in both versions. A false result is inconclusive and
+/// requires a replay. `base` and `head` must be versions of the same store.
 [[nodiscard]] bool facts_equal(const store::Tree& base, const store::Tree& head,
                                const Operation& operation);
 
-/// Which commit since `base` made `operation`'s answer another one on the head.
+/// Identifies the commit since `base` that changed the reply to `operation` on the head.
 [[nodiscard]] Conflict blame(const store::Tree& base, Seq base_seq, const Head& head,
                              const Operation& operation);
 
-/// How much there is to do for an operation, in steps of some microsecond: what guests can ask for
-/// in one transaction takes 20 ms, and is done in portions.
+/// Estimates the cost of replaying an operation, in steps of roughly a microsecond. Replaying the
+/// largest transaction that a guest can build takes 20 ms, so the work is split into batches.
 [[nodiscard]] constexpr std::size_t steps_of(const Operation& operation,
                                              std::size_t answer = 0) noexcept {
   return 1 + operation.path.size() / 32 + answer / 256;
 }
 
-/// Replays a log on another version of the tree. The replay can be done in portions, and the log
-/// may grow meanwhile.
+/// Replays a log on another version of the tree. The replay can run in batches, and the log may
+/// grow between them.
 class Replay {
  public:
-  /// Replays on both versions side by side and compares the answers: whole replies, DIRECTORY_PART
-  /// without its generation.
+  /// Replays on both versions in lockstep and compares the replies. The comparison covers the whole
+  /// reply, except for the generation in a DIRECTORY_PART reply.
   Replay(store::Tree base, Seq base_seq, store::Tree head, Seq head_seq)
       : told_(Side(std::move(base), base_seq)), now_(std::move(head), head_seq) {}
-  /// Applies the log to `head` whatever it answers: the view of a doomed branch.
+  /// Applies the log to `head` without comparing replies. This builds the view of a doomed branch.
   Replay(store::Tree head, Seq head_seq) : now_(std::move(head), head_seq) {}
 
-  /// Before go_on(): Outcome::made is wanted.
+  /// Enables the computation of Outcome::usage_delta. Call before advance().
   void count_nodes() noexcept { now_.counts_ = true; }
 
-  /// Goes on through `log`, which begins with what was replayed before, until
-  /// no `steps` are left. True: all of it was replayed, or one operation has another answer.
+  /// Continues to replay `log`, deducting the work from `steps`. Entries that were already replayed
+  /// must be unchanged. Returns true if the replay is complete or a reply differs, and false if
+  /// `steps` ran out.
   [[nodiscard]] bool go_on(store::PermTable& table, const Caller& caller,
                            std::span<const LoggedOperation> log, std::size_t& steps);
-  /// Operations replayed so far.
+  /// The number of operations replayed so far.
   [[nodiscard]] std::size_t position() const noexcept { return position_; }
-  /// Whether the operation at position() has another answer. Nothing goes on then.
+  /// True if the reply to the operation at position() differs. The replay stops at that operation.
   [[nodiscard]] bool differs() const noexcept { return differs_; }
 
-  /// The other version with what the log changes there.
+  /// The result of applying the log to the new version.
   struct Outcome {
     store::Tree work;
     std::vector<store::Change> changes{};
     LastValues last_values{};
-    NodeUsage made{};  ///< after count_nodes(): who owns what the log makes
+    NodeUsage made{};  ///< change in usage per owner; requires count_nodes()
     Seq generation_steps = 0;
   };
-  /// Ends this object, after go_on() has returned true. REQUIRES: !differs().
+  /// Moves the outcome out; the object must not be used afterwards. REQUIRES: advance() returned
+  /// true and !differs().
   [[nodiscard]] Outcome finish() noexcept;
 
  private:
-  /// One version, to which the log is applied.
+  /// One version of the tree to which the log is applied.
   class Side {
    public:
     Side(store::Tree tree, Seq seq) : outcome_{.work = std::move(tree)}, seq_(seq) {}
-    /// The answer's data is valid until apply().
+    /// The reply's data is valid until apply().
     [[nodiscard]] Answer evaluate_on(store::PermTable& table, const Caller& caller,
                                      const Operation& operation);
-    /// Applies the changes of the current request, unless a limit `refused` them.
+    /// Applies the changes of the current request, or discards them if a quota `refused` it.
     void apply(bool refused);
     Outcome outcome_;
     bool counts_ = false;
@@ -86,7 +89,7 @@ class Replay {
     std::string scratch_;
   };
 
-  std::optional<Side> told_;  ///< the version on which the answers were given
+  std::optional<Side> told_;  ///< the version that produced the client's replies
   Side now_;
   std::size_t position_ = 0;
   bool differs_ = false;

@@ -19,7 +19,7 @@ Rights rights_of(const Caller& caller, const store::PermSet& perms) noexcept {
   const auto entries = perms.entries();
   if (names_caller(entries.front(), caller)) return kRightAll;
   for (const auto& entry : entries.subspan(1)) {
-    // DOMID_ANY is no domain that could die: it has no incarnation to match.
+    // DOMID_ANY is not a real domain, so it has no incarnation to match.
     if (names_caller(entry, caller) || entry.domid == kDomIdAny) {
       return static_cast<Rights>(entry.access);
     }

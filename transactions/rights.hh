@@ -1,4 +1,4 @@
-// What a caller may do to a node (conformance C9..C17, D8).
+// Computes a caller's access rights to a node (conformance C9..C17, D8).
 #pragma once
 
 #include <cstdint>
@@ -9,18 +9,18 @@
 
 namespace vxs::transactions {
 
-/// The party a request acts for. A plain value, built by the daemon from a
-/// connection; socket connections are privileged when store and control domain are one (A4).
+/// The identity on whose behalf a request runs. The daemon derives it from the connection. Socket
+/// connections are privileged if the daemon runs in the control domain (A4).
 struct Caller {
   DomId domid = 0;
   Incarnation incarnation = 0;
   bool privileged = true;
-  /// The guest a stub domain serves, kDomIdInvalid for none (SET_TARGET).
+  /// The guest that a stub domain serves (SET_TARGET), or kDomIdInvalid.
   DomId target = kDomIdInvalid;
   Incarnation target_incarnation = 0;
 };
 
-/// Bits of a right. kOwner comes with all others (C9).
+/// Access right bits. kRightOwner is only granted together with all other rights (C9).
 enum Right : std::uint8_t {
   kRightNone = 0,
   kRightRead = 1,
@@ -30,9 +30,14 @@ enum Right : std::uint8_t {
 };
 using Rights = std::uint8_t;
 
-/// The rights `caller` has on a node with this list, by C9: privileged, all; owner (own id or
-/// target's, of the same incarnation), all; else the first entry after the owner's that names the
-/// caller, its target or DOMID_ANY and is not stale; else the owner entry's default bits.
+/// Returns the rights of `caller` on a node with the permissions `perms` (C9). The first matching
+/// rule applies:
+/// 1. A privileged caller has all rights.
+/// 2. If the owner is the caller or its target (same domid and incarnation), the caller has all
+///    rights.
+/// 3. Otherwise the caller has the access of the first later entry that is not stale and matches
+///    the caller, its target or DOMID_ANY.
+/// 4. Otherwise the caller has the default access from the owner entry.
 [[nodiscard]] Rights rights_of(const Caller& caller, const store::PermSet& perms) noexcept;
 
 }  // namespace vxs::transactions

@@ -1,4 +1,5 @@
-// Numbers of a stream in either byte order. Internal to protocol/migration/*.cc and its tests.
+// Encodes and decodes state stream integers in either byte order. Internal to
+// protocol/migration/*.cc and the tests.
 #pragma once
 
 #include <algorithm>

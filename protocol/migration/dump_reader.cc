@@ -16,8 +16,8 @@ namespace {
 
 constexpr std::string_view kFirstLine = "$xenstored-dump-format\n";
 
-constexpr std::string_view kNoNumber = "a field is missing, or is no number";
-constexpr std::string_view kNotHexadecimal = "a field is missing, or is not hexadecimal";
+constexpr std::string_view kNoNumber = "missing or invalid numeric field";
+constexpr std::string_view kNotHexadecimal = "missing or invalid hexadecimal field";
 
 template <class T>
 bool read_number(const std::vector<std::string_view>& fields, std::size_t index, T& value) {
@@ -87,7 +87,7 @@ bool DumpReader::take_line() {
 tl::expected<Record, DumpError> DumpReader::next() {
   if (failed_) return tl::unexpected(error_);
   while (take_line()) {
-    if (at_ > text_.size()) return fail("the text ends in the middle of it");
+    if (at_ > text_.size()) return fail("unexpected end of file");
     const std::string_view kind = fields_.front();
     if (kind == "global") return global();
     if (kind == "dom") return domain();
@@ -99,7 +99,7 @@ tl::expected<Record, DumpError> DumpReader::next() {
     } else if (kind == "store") {
       taken = node(record.emplace<Node>());
     } else {
-      note("it is of a kind unknown here, and was passed over");
+      note("skipped line of unknown type");
     }
     if (!taken) return tl::unexpected(taken.error());
     if (*taken) return record;
@@ -107,8 +107,8 @@ tl::expected<Record, DumpError> DumpReader::next() {
   return Record(End{});
 }
 
-/// The line of the event channels follows, if there are any. Its last field, the port of
-/// VIRQ_DOM_EXC, needs no place in a record: Xen is asked what is bound.
+/// Also consumes the "evtchn-dev" line, which follows if event channels are in use. Its last field,
+/// the VIRQ_DOM_EXC port, is not stored because the daemon queries Xen for the bound ports.
 tl::expected<Record, DumpError> DumpReader::global() {
   Global global;
   if (!read_number(fields_, 1, global.socket_fd)) return fail(kNoNumber);
@@ -120,13 +120,13 @@ tl::expected<Record, DumpError> DumpReader::global() {
 
 tl::expected<Record, DumpError> DumpReader::domain() {
   RingSpec ring;
-  std::int64_t frame = 0;  // oxenstored has it as a signed number
+  std::int64_t frame = 0;  // oxenstored writes the frame number as a signed integer
   if (!read_number(fields_, 1, ring.domid) || !read_number(fields_, 2, frame) ||
       !read_number(fields_, 3, ring.remote_port)) {
     return fail(kNoNumber);
   }
   ring.gfn = static_cast<std::uint64_t>(frame);
-  // Before 4.17 it was not there.
+  // Dumps from before Xen 4.17 have no local port.
   if (fields_.size() > 4 && !read_number(fields_, 4, ring.local_port)) return fail(kNoNumber);
   connection_ = fields_[1];
   base_domid_ = ring.domid;
@@ -141,39 +141,39 @@ tl::expected<Record, DumpError> DumpReader::socket() {
   return Record(Connection{.id = ++connections_, .spec = socket});
 }
 
-tl::expected<bool, DumpError> DumpReader::watch(Watch& watch) {
+tl::expected<bool, DumpError> DumpReader::watch(Watch& out) {
   if (connections_ == 0 || fields_.size() < 2 || fields_[1] != connection_) {
-    return fail("a watch that is not the connection's before it");
+    return fail("watch does not belong to the preceding connection");
   }
   if (!read_bytes(fields_, 2, path_) || !read_bytes(fields_, 3, token_)) {
     return fail(kNotHexadecimal);
   }
-  // Since 2025 a watch may have one, any number that its client chose. What no 16 bits hold is
-  // deeper than any path.
+  // Since 2025, a watch line may include a depth, which can be any number that the client chose. A
+  // depth that does not fit in 16 bits exceeds the depth of every path, so it counts as unlimited.
   std::uint64_t depth = kUnlimitedDepth;
   if (!read_number(fields_, 4, depth)) depth = kUnlimitedDepth;
-  // oxenstored takes any name that begins with "@", and paths of any length.
+  // oxenstored accepts any name that starts with "@", and paths of any length.
   const bool can_fire =
       canonicalize_path(
           path_, {.base_domid = base_domid_, .allow_special = true, .guest_limit = kMaxStreamPath},
           scratch_)
           .has_value();
   if (!can_fire || token_.find('\0') != std::string::npos) {
-    note("the watch of connection " + connection_ + " on " + escaped(path_).substr(0, 200) +
-         " was passed over: no node has such a name");
+    note("skipped watch of connection " + connection_ + " on " + escaped(path_).substr(0, 200) +
+         ": invalid path or token");
     return false;
   }
-  watch = {.connection = connections_, .path = path_, .token = token_};
-  if (depth < kUnlimitedDepth) watch.depth = static_cast<std::uint16_t>(depth);
+  out = {.connection = connections_, .path = path_, .token = token_};
+  if (depth < kUnlimitedDepth) out.depth = static_cast<std::uint16_t>(depth);
   return true;
 }
 
-tl::expected<bool, DumpError> DumpReader::node(Node& node) {
+tl::expected<bool, DumpError> DumpReader::node(Node& out) {
   if (!read_bytes(fields_, 1, path_) || !read_bytes(fields_, 2, permissions_text_) ||
       !read_bytes(fields_, 3, value_)) {
     return fail(kNotHexadecimal);
   }
-  // Special names are children of "/" there.
+  // oxenstored stores special nodes as children of "/".
   const bool special = path_.starts_with("/@");
   std::string_view path = path_;
   if (special) path.remove_prefix(1);
@@ -181,17 +181,18 @@ tl::expected<bool, DumpError> DumpReader::node(Node& node) {
       path_.starts_with('/') &&
       canonicalize_path(path, {.allow_special = true, .guest_limit = kMaxStreamPath}, scratch_)
           .has_value();
-  if (!good && !special) return fail("a node that has no path");
+  if (!good && !special) return fail("invalid node path");
   if (!good) {
-    note("the special node " + escaped(path).substr(0, 200) + " was passed over");
+    note("skipped special node " + escaped(path).substr(0, 200));
     return false;
   }
-  if (!take_permissions(permissions_text_)) return fail("a node with an unknown permission");
-  node = {.perms = permissions_, .path = path, .value = value_};
+  if (!take_permissions(permissions_text_)) return fail("invalid node permissions");
+  out = {.perms = permissions_, .path = path, .value = value_};
   return true;
 }
 
-/// oxenstored takes any number for a domain's. An entry for one that cannot be grants nothing.
+/// oxenstored accepts any number as a domid. An entry with an out-of-range domid grants nothing and
+/// is dropped. If that entry is the owner, dom0 becomes the owner.
 bool DumpReader::take_permissions(std::string_view text) {
   permissions_.clear();
   bool is_owner = true;
@@ -204,7 +205,7 @@ bool DumpReader::take_permissions(std::string_view text) {
     if (domid <= std::numeric_limits<DomId>::max()) {
       permissions_.push_back({.domid = static_cast<DomId>(domid), .access = *access});
     } else if (is_owner) {
-      note("the node " + escaped(path_) + " is dom0's now: there can be no domain " +
+      note("assigned node " + escaped(path_) + " to dom0: invalid owner domid " +
            std::to_string(domid));
       permissions_.push_back({});
     }

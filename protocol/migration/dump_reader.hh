@@ -1,9 +1,10 @@
-// Reads the text in which oxenstored hands over its state, line by line, as the records of a state
-// stream (docs/state-stream.md, "Live update from oxenstored").
+// Parses oxenstored's line-based state dump into state stream records (docs/state-stream.md, "Live
+// update from oxenstored").
 //
-// Takes hostile bytes, like StreamReader. All that a guest chose is hexadecimal in the text, so no
-// guest can begin a line. Settings that oxenstored allows guests and vxenstored lacks are skipped
-// with a note, so that a guest cannot get the text refused.
+// Like StreamReader, this parser is safe on untrusted input. The dump hex-encodes all
+// guest-controlled data, so a guest cannot inject a line. Settings that oxenstored accepts from
+// guests but vxenstored does not support are skipped with a warning, so a guest cannot cause the
+// dump to be rejected.
 #pragma once
 
 #include <cstddef>
@@ -19,60 +20,63 @@
 namespace vxs::protocol::migration {
 
 struct DumpError {
-  std::uint64_t record = 0;  ///< its line, counted from 1
-  std::uint64_t offset = 0;  ///< in the text, where that begins
-  std::string_view reason;   ///< a clause; lives for ever
+  std::uint64_t record = 0;  ///< line number, starting at 1
+  std::uint64_t offset = 0;  ///< byte offset of that line in the dump
+  std::string_view reason;   ///< points to a string literal
   friend bool operator==(const DumpError&, const DumpError&) = default;
 };
 
-/// "line 7: …".
+/// Formats an error as "line 7: REASON".
 [[nodiscard]] std::string describe(const DumpError& error);
 
-/// One pass over a text in memory. One thread; pure.
+/// Reads an in-memory dump in a single pass. Performs no I/O. Not thread-safe.
 class DumpReader {
  public:
-  /// Whether a text begins like one of oxenstored.
+  /// Returns true if `text` starts with the header line of an oxenstored dump.
   [[nodiscard]] static bool knows(std::string_view text) noexcept;
-  /// REQUIRES: knows(text), which outlives the reader.
+  /// `text` must outlive the reader. REQUIRES: is_dump(text).
   explicit DumpReader(std::string_view text);
 
-  /// The next record; its strings and lists live until the next call. Global, Connection, Watch and
-  /// Node come, a Connection before its watches, then End, again and again. Errors, which stay: a
-  /// cut line, a field that is missing or is no number, a watch that is not the connection's before
-  /// it, a letter that is no permission, a node without a path.
+  /// Returns the next record. Its strings and lists are valid until the next call. The records are
+  /// of type Global, Connection, Watch and Node, and a Connection precedes its watches. At the end
+  /// of the dump, every call returns End.
+  ///
+  /// Fails on a truncated line, a missing or malformed field, a watch that does not belong to the
+  /// preceding connection, an invalid permission or an invalid node path. After a failure, every
+  /// call returns the same error.
   [[nodiscard]] tl::expected<Record, DumpError> next();
 
-  /// The line that next() read last, and where it begins.
+  /// The number and the byte offset of the line that next() read last.
   [[nodiscard]] std::uint64_t record() const noexcept { return line_; }
   [[nodiscard]] std::uint64_t offset() const noexcept { return begin_; }
-  /// Sentences: what was passed over so far; at most kMaxNotes.
+  /// Describes the entries that were skipped or adjusted so far. Limited to kMaxWarnings messages.
   [[nodiscard]] const std::vector<std::string>& notes() const noexcept { return notes_; }
   static constexpr std::size_t kMaxNotes = 1000;
 
  private:
   using Fields = std::vector<std::string_view>;
 
-  /// The next line's fields. False: there is none.
+  /// Splits the next line into fields_. Returns false at the end of the dump.
   [[nodiscard]] bool take_line();
   [[nodiscard]] tl::unexpected<DumpError> fail(std::string_view reason);
   void note(const std::string& clause);
   [[nodiscard]] tl::expected<Record, DumpError> global();
   [[nodiscard]] tl::expected<Record, DumpError> domain();
   [[nodiscard]] tl::expected<Record, DumpError> socket();
-  /// False: it was passed over.
-  [[nodiscard]] tl::expected<bool, DumpError> watch(Watch& watch);
-  [[nodiscard]] tl::expected<bool, DumpError> node(Node& node);
+  /// These two functions return false if the entry was skipped.
+  [[nodiscard]] tl::expected<bool, DumpError> watch(Watch& out);
+  [[nodiscard]] tl::expected<bool, DumpError> node(Node& out);
   [[nodiscard]] bool take_permissions(std::string_view text);
 
   std::string_view text_;
-  std::size_t at_ = 0;     ///< of the next line
-  std::size_t begin_ = 0;  ///< of this one
+  std::size_t at_ = 0;     ///< offset of the next line
+  std::size_t begin_ = 0;  ///< offset of the current line
   std::uint64_t line_ = 0;
   Fields fields_;
   std::vector<std::string> notes_;
   std::uint32_t connections_ = 0;
-  std::string connection_;  ///< what the watches' lines call the last one
-  DomId base_domid_ = 0;    ///< where its relative paths begin
+  std::string connection_;  ///< how watch lines identify the most recent connection
+  DomId base_domid_ = 0;    ///< base domain for that connection's relative paths
   std::string path_, token_, value_, permissions_text_, scratch_;
   std::vector<NodePerm> permissions_;
   bool failed_ = false;

@@ -1,4 +1,4 @@
-// What reader and writer of a stream agree on. Internal to protocol/migration/*.cc.
+// Format constants shared by the stream reader and writer. Internal to protocol/migration/*.cc.
 #pragma once
 
 #include <cstddef>
@@ -8,12 +8,12 @@
 namespace vxs::protocol::migration {
 
 inline constexpr std::string_view kIdent = "xenstore";
-/// A connection's fields: our extension, with the domain's unique id.
+/// Flag in the `fields` word of a connection record: the domain's unique id follows.
 inline constexpr std::uint16_t kHasUniqueId = 1;
-/// A permission's flags: it names a domain that is gone.
+/// Flag of a permission entry: the entry refers to a domain that no longer exists.
 inline constexpr std::uint8_t kStale = 1;
 
-/// Records and their parts begin at multiples of 8.
+/// Rounds `size` up to a multiple of 8, the alignment of records and their parts.
 [[nodiscard]] constexpr std::size_t padded(std::size_t size) noexcept {
   return (size + 7) & ~std::size_t{7};
 }

@@ -1,8 +1,9 @@
-// The records of a state stream as values (conformance H8..H11; upstream's
+// The record types of a state stream (conformance H8..H11; Xen's
 // docs/designs/xenstore-migration.md).
 //
-// Strings and lists are views: into the stream for what a StreamReader gives (lists: into the
-// reader, until its next record), into the caller's memory for what a StreamWriter is given.
+// Records do not own their strings and lists. In a record returned by StreamReader, strings point
+// into the stream, and lists point into the reader and are valid until it reads the next record. In
+// a record passed to StreamWriter, both point into the caller's memory.
 #pragma once
 
 #include <cstddef>
@@ -19,7 +20,7 @@ namespace vxs::protocol::migration {
 
 enum class Version : std::uint8_t {
   k1 = 1,
-  k2 = 2,  ///< and the depth of watches, the features of domains
+  k2 = 2,  ///< adds watch depths and domain features
 };
 
 enum class RecordType : std::uint32_t {
@@ -34,10 +35,11 @@ enum class RecordType : std::uint32_t {
   kWatchExtended = 8,
 };
 
-/// "GLOBAL_DATA" and so on, as upstream's document names them; "UNKNOWN" for other numbers.
+/// Returns the name that Xen's specification gives a record type, such as "GLOBAL_DATA", or
+/// "UNKNOWN".
 [[nodiscard]] std::string_view record_name(std::uint32_t type) noexcept;
 
-/// Descriptors of the process that goes on, -1: none.
+/// File descriptors that the new daemon inherits. -1 means no descriptor.
 struct Global {
   std::int32_t socket_fd = -1;
   std::int32_t event_fd = -1;
@@ -46,12 +48,12 @@ struct Global {
 
 struct RingSpec {
   DomId domid = 0;
-  DomId target = kDomIdInvalid;  ///< kDomIdInvalid: none
-  /// The daemon's own port, in the event-channel handle Global names.
+  DomId target = kDomIdInvalid;  ///< kDomIdInvalid if there is no target
+  /// The daemon's local port on the event channel handle Global::event_fd.
   std::uint32_t local_port = 0;
-  // In oxenstored's text only, never written; 0: not known.
-  std::uint32_t remote_port = 0;  ///< the guest's
-  std::uint64_t gfn = 0;          ///< of the ring, as INTRODUCE named it
+  // The next two fields occur only in oxenstored dumps and are never written. 0 means unknown.
+  std::uint32_t remote_port = 0;  ///< the guest's port
+  std::uint64_t gfn = 0;          ///< frame of the ring page, as passed to INTRODUCE
   friend bool operator==(const RingSpec&, const RingSpec&) = default;
 };
 
@@ -61,34 +63,37 @@ struct SocketSpec {
 };
 
 struct Connection {
-  std::uint32_t id = 0;  ///< never 0; what other records call the connection
+  std::uint32_t id = 0;  ///< nonzero; other records refer to the connection by this id
   std::variant<RingSpec, SocketSpec> spec{};
-  std::string_view input{};  ///< read and not handled: whole requests that wait, then a part of one
-  std::string_view output{};  ///< not sent: frames, the first of which may have been sent in part
-  /// How much at the front of `output` is the rest of such a frame; at most its size.
+  /// Unprocessed input: pending complete requests, then possibly a partial one.
+  std::string_view input{};
+  std::string_view output{};  ///< Unsent frames. The first may have been partially sent.
+  /// The number of bytes at the start of `output` that belong to a partially sent frame. At most
+  /// output.size().
   std::uint16_t partial = 0;
-  std::optional<std::uint64_t> unique_id{};  ///< Xen's, of the ring's domain
+  std::optional<std::uint64_t> unique_id{};  ///< Xen's unique id of the ring's domain
   friend bool operator==(const Connection&, const Connection&) = default;
 };
 
-/// How a record of an extended watch was laid out; see watch_layout.hh.
+/// The layout of a WATCH_DATA_EXTENDED record; see watch_layout.hh.
 enum class WatchLayout : std::uint8_t {
-  kSpecified,  ///< the path at offset 12, which is what is written here
-  kCut,        ///< at offset 8, by xenstored 4.22: the depth is lost
-  kUnpadded,   ///< at offset 10, where xenstored 4.22 looks for it
+  kSpecified,  ///< path at offset 12, as specified and as written by StreamWriter
+  kCut,        ///< path at offset 8 and no depth, as written by C xenstored 4.22
+  kUnpadded,   ///< path at offset 10, as expected by the reader of C xenstored 4.22
 };
 
 struct Watch {
   std::uint32_t connection = 0;
-  std::string_view path{};   ///< as the client wrote it: relative, absolute or special
-  std::string_view token{};  ///< any bytes but NUL
-  /// Levels below the path; nothing: all. Version 2 only.
+  std::string_view path{};   ///< as sent by the client: relative, absolute or special
+  std::string_view token{};  ///< any bytes except NUL
+  /// The number of levels below the path to watch, or nullopt for no limit. Version 2 only.
   std::optional<std::uint16_t> depth{};
   WatchLayout layout = WatchLayout::kSpecified;
   friend bool operator==(const Watch&, const Watch&) = default;
 };
 
-/// Never written, and read past by every daemon: transactions do not survive in a stream.
+/// Daemons never write this record and skip it when reading: the stream does not preserve open
+/// transactions.
 struct Transaction {
   std::uint32_t connection = 0;
   TxId id = 0;
@@ -98,33 +103,33 @@ struct Transaction {
 struct NodePerm {
   DomId domid = 0;
   Access access = Access::kNone;
-  bool stale = false;  ///< about a former life of the domid: grants nothing
+  bool stale = false;  ///< refers to a previous instance of the domid and grants nothing
   friend bool operator==(const NodePerm&, const NodePerm&) = default;
 };
 
 struct Node {
-  std::uint32_t connection = 0;       ///< 0: a node of the store, else of that one's transaction
-  TxId transaction = 0;               ///< meaningless if connection is 0
-  std::uint16_t access = 0;           ///< the same
-  std::span<const NodePerm> perms{};  ///< the owner first; never empty if connection is 0
-  std::string_view path{};            ///< canonical, or a special name
-  std::string_view value{};           ///< any bytes
+  std::uint32_t connection = 0;       ///< 0 for a committed node, else the transaction's connection
+  TxId transaction = 0;               ///< unused if connection is 0
+  std::uint16_t access = 0;           ///< unused if connection is 0
+  std::span<const NodePerm> perms{};  ///< owner first; never empty if connection is 0
+  std::string_view path{};            ///< canonical path or special name
+  std::string_view value{};           ///< arbitrary bytes
 };
 
 struct QuotaValue {
-  std::string_view name{};  ///< never empty; perhaps one nobody here knows
-  std::uint32_t value = 0;  ///< 0: unlimited
+  std::string_view name{};  ///< never empty; may name a quota that vxenstored does not support
+  std::uint32_t value = 0;  ///< 0 means unlimited
   friend bool operator==(const QuotaValue&, const QuotaValue&) = default;
 };
 
 struct GlobalQuota {
-  std::span<const QuotaValue> domain{};  ///< defaults of each domain
-  std::span<const QuotaValue> global{};  ///< of all together
+  std::span<const QuotaValue> domain{};  ///< default quotas for each domain
+  std::span<const QuotaValue> global{};  ///< quotas for all domains combined
 };
 
 struct Domain {
   DomId domid = 0;
-  std::optional<std::uint32_t> features{};  ///< nothing in version 1
+  std::optional<std::uint32_t> features{};  ///< nullopt in version 1
   std::span<const QuotaValue> quotas{};
 };
 
@@ -132,7 +137,7 @@ struct End {
   friend bool operator==(const End&, const End&) = default;
 };
 
-/// Of a type that is reserved today.
+/// A record of a type that is currently reserved.
 struct Unknown {
   std::uint32_t type = 0;
   friend bool operator==(const Unknown&, const Unknown&) = default;
@@ -141,18 +146,19 @@ struct Unknown {
 using Record =
     std::variant<End, Global, Connection, Watch, Transaction, Node, GlobalQuota, Domain, Unknown>;
 
-/// Two records of the same content, wherever their lists lie.
+/// These operators compare lists by content, not by address.
 [[nodiscard]] bool operator==(const Node& a, const Node& b) noexcept;
 [[nodiscard]] bool operator==(const GlobalQuota& a, const GlobalQuota& b) noexcept;
 [[nodiscard]] bool operator==(const Domain& a, const Domain& b) noexcept;
 
 inline constexpr std::size_t kStreamHeaderBytes = 16;
 inline constexpr std::size_t kRecordHeaderBytes = 8;
-/// No record may be longer. The longest that is not a connection's has less than 1 MiB.
+/// The maximum size of a record body. All records except CONNECTION_DATA are smaller than 1 MiB.
 inline constexpr std::uint32_t kMaxBodyBytes = std::uint32_t{1} << 28;
-/// The longest path of a node or watch: what a request can name, below /local/domain/<n>/.
+/// The maximum length of a node or watch path: a full request payload plus the prefix
+/// /local/domain/<n>/.
 inline constexpr std::size_t kMaxStreamPath = 4096 + 32;
-/// In a record of an extended watch: any depth.
+/// The depth value of a WATCH_DATA_EXTENDED record that means no limit.
 inline constexpr std::uint16_t kUnlimitedDepth = 0xFFFF;
 
 }  // namespace vxs::protocol::migration

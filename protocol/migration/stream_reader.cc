@@ -15,31 +15,31 @@ constexpr std::uint16_t kSocket = 1;
 std::string_view sentence(Fault fault) noexcept {
   switch (fault) {
     case Fault::kNotAStream:
-      return "this is no state stream of a Xenstore daemon";
+      return "not a Xenstore state stream";
     case Fault::kVersion:
-      return "the version is neither 1 nor 2";
+      return "unsupported version: expected 1 or 2";
     case Fault::kFlags:
-      return "flags are set that mean nothing in versions 1 and 2";
+      return "reserved flags are set";
     case Fault::kCut:
-      return "the stream ends here, without its END record";
+      return "stream is truncated: missing END record";
     case Fault::kTooLong:
-      return "the record is longer than any may be";
+      return "record exceeds the maximum size";
     case Fault::kShort:
-      return "the record ends before its fields do";
+      return "record is too short for its fields";
     case Fault::kLong:
-      return "more follows the record's fields than padding";
+      return "unexpected data after the last field";
     case Fault::kConnection:
-      return "there can be no such connection";
+      return "invalid connection id, type, flags or buffer length";
     case Fault::kPath:
-      return "this is no path, or not as long as is said";
+      return "invalid path or path length";
     case Fault::kToken:
-      return "the token is not as long as is said";
+      return "invalid token length";
     case Fault::kPermission:
-      return "this is no permission";
+      return "invalid permissions";
     case Fault::kQuota:
-      return "a quota has no name";
+      return "empty quota name";
     case Fault::kTrailing:
-      return "bytes follow the END record";
+      return "unexpected data after the END record";
   }
   return "";
 }
@@ -47,7 +47,7 @@ std::string_view sentence(Fault fault) noexcept {
 }  // namespace
 
 std::string describe(const StreamError& error) {
-  std::string text = "the stream's header";
+  std::string text = "stream header";
   if (error.record != 0) {
     text = "record " + std::to_string(error.record) + " (";
     text.append(record_name(error.type));
@@ -58,7 +58,8 @@ std::string describe(const StreamError& error) {
   return text;
 }
 
-/// The fields of one record, taken from the front. What is not there leaves it as it was.
+/// A cursor over the fields of one record. A read that runs past the end returns false and leaves
+/// the position unchanged.
 class StreamReader::Body {
  public:
   Body(std::string_view bytes, ByteOrder order) noexcept : bytes_(bytes), order_(order) {}
@@ -79,7 +80,7 @@ class StreamReader::Body {
     at_ += size;
     return true;
   }
-  /// A string and its NUL.
+  /// Reads a NUL-terminated string. `out` excludes the NUL.
   [[nodiscard]] bool take_string(std::string_view& out) noexcept {
     const std::size_t end = bytes_.find('\0', at_);
     if (end == std::string_view::npos) return false;
@@ -94,7 +95,7 @@ class StreamReader::Body {
     return true;
   }
   void skip_to(std::size_t at) noexcept { at_ = at; }
-  /// The record ends here whatever its header says.
+  /// Limits the record to `size` bytes, overriding the length in its header.
   void cut(std::size_t size) noexcept { bytes_ = bytes_.substr(0, size); }
 
  private:
@@ -309,7 +310,7 @@ StreamReader::Result StreamReader::node(Body& body) {
 }
 
 tl::expected<void, Fault> StreamReader::take_quotas(Body& body, std::size_t count) {
-  constexpr std::size_t kLeastBytes = sizeof(std::uint32_t) + 2;  // a value, a letter, a NUL
+  constexpr std::size_t kLeastBytes = sizeof(std::uint32_t) + 2;  // value, one-character name, NUL
   if (count > body.left() / kLeastBytes) return tl::unexpected(Fault::kShort);
   quotas_.assign(count, {});
   for (QuotaValue& quota : quotas_) {

@@ -1,5 +1,5 @@
-// Reads a state stream, record by record (conformance H8..H11). Takes hostile bytes: whatever they
-// are, the answer is a record or an error, and nothing outside the stream is touched.
+// Parses a state stream record by record (conformance H8..H11). The parser is safe on untrusted
+// input: it returns either a record or an error, and never reads outside the stream.
 #pragma once
 
 #include <cstdint>
@@ -16,50 +16,52 @@
 namespace vxs::protocol::migration {
 
 enum class Fault : std::uint8_t {
-  kNotAStream,  ///< the first eight bytes are others
-  kVersion,     ///< neither 1 nor 2
+  kNotAStream,  ///< the first eight bytes are not "xenstore"
+  kVersion,     ///< the version is neither 1 nor 2
   kFlags,       ///< reserved flags are set
-  kCut,         ///< the stream ends here, before its END record
-  kTooLong,     ///< a record over kMaxBodyBytes
-  kShort,       ///< the record ends before its fields do
-  kLong,        ///< more than padding follows the record's fields
-  kConnection,  ///< a connection that cannot be: id 0, unknown kind or fields, odd lengths
-  kPath,        ///< not a path, not the length named, or over kMaxStreamPath
-  kToken,       ///< not the length named
-  kPermission,  ///< an unknown letter, or no permission at all
-  kQuota,       ///< a quota without a name
+  kCut,         ///< the stream ends before its END record
+  kTooLong,     ///< the record exceeds kMaxBodyBytes
+  kShort,       ///< the record is too short for its fields
+  kLong,        ///< the record has extra data after its fields and padding
+  kConnection,  ///< the connection has id 0, an unknown type or flags, or inconsistent lengths
+  kPath,        ///< the path is invalid, has the wrong length or exceeds kMaxStreamPath
+  kToken,       ///< the token does not have the declared length
+  kPermission,  ///< unknown access letter or empty permission list
+  kQuota,       ///< a quota has an empty name
   kTrailing,    ///< bytes follow the END record
 };
 
 struct StreamError {
   Fault fault = Fault::kCut;
-  std::uint64_t record = 0;  ///< counted from 1; 0: the stream's header
-  std::uint64_t offset = 0;  ///< in the stream, of the field that is wrong
-  std::uint32_t type = 0;    ///< of the record, once it is known
+  std::uint64_t record = 0;  ///< record number, starting at 1; 0 for the stream header
+  std::uint64_t offset = 0;  ///< byte offset of the invalid field in the stream
+  std::uint32_t type = 0;    ///< record type, if it has been read
   friend bool operator==(const StreamError&, const StreamError&) = default;
 };
 
-/// "record 7 (NODE_DATA), byte 1234: …".
+/// Formats an error as "record 7 (NODE_DATA), byte 1234: REASON".
 [[nodiscard]] std::string describe(const StreamError& error);
 
-/// One pass over a stream in memory; no byte is copied. One thread; pure.
+/// Reads an in-memory stream in a single pass without copying. Performs no I/O. Not thread-safe.
 ///
-/// Padding is never looked at, bytes of reserved types are passed over. A record may be longer than
-/// its fields by less than 8 bytes, since xenstored counts the padding and the document does not.
+/// The contents of padding and the bodies of reserved record types are ignored. A record may be up
+/// to 7 bytes longer than its fields, because C xenstored includes the padding in the record length
+/// while the specification does not.
 class StreamReader {
  public:
-  /// Looks at the stream's header. The stream must outlive the reader.
-  /// Errors: kNotAStream, kVersion, kFlags, kCut.
+  /// Validates the stream header. `stream` must outlive the reader. Errors: kBadMagic, kVersion,
+  /// kFlags, kTruncated.
   [[nodiscard]] static tl::expected<StreamReader, StreamError> open(std::string_view stream);
 
   [[nodiscard]] Version version() const noexcept { return version_; }
   [[nodiscard]] ByteOrder order() const noexcept { return order_; }
 
-  /// The next record; its lists live until the next call, its strings as long as the stream. After
-  /// End: End again; after an error: the same error. Errors: all others.
+  /// Returns the next record. Its lists are valid until the next call, and its strings point into
+  /// the stream. After End or an error, every call returns the same result. Errors: any Fault
+  /// except kBadMagic, kVersion and kFlags.
   [[nodiscard]] tl::expected<Record, StreamError> next();
 
-  /// The number of the record next() gave last, and where it begins.
+  /// The number and the byte offset of the record that next() returned last.
   [[nodiscard]] std::uint64_t record() const noexcept { return record_; }
   [[nodiscard]] std::uint64_t offset() const noexcept { return begin_; }
 
@@ -79,14 +81,14 @@ class StreamReader {
   [[nodiscard]] Result node(Body& body);
   [[nodiscard]] Result global_quota(Body& body);
   [[nodiscard]] Result domain(Body& body);
-  /// Fills quotas_ with `count` values and as many names.
+  /// Reads `count` quota values followed by `count` names into quotas_.
   [[nodiscard]] tl::expected<void, Fault> take_quotas(Body& body, std::size_t count);
 
   std::string_view stream_;
   Version version_;
   ByteOrder order_;
-  std::size_t at_;         ///< of the next record
-  std::size_t begin_ = 0;  ///< of this one
+  std::size_t at_;         ///< offset of the next record
+  std::size_t begin_ = 0;  ///< offset of the current record
   std::uint64_t record_ = 0;
   std::uint32_t type_ = 0;
   bool ended_ = false;

@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::size_t kMaxShort = std::numeric_limits<std::uint16_t>::max();
 
-/// Fits a 16-bit length with its NUL.
+/// True if `text` contains no NUL and its length, including the terminator, fits in 16 bits.
 bool is_short_string(std::string_view text) noexcept {
   return text.size() < kMaxShort && text.find('\0') == std::string_view::npos;
 }
@@ -33,7 +33,7 @@ std::size_t bytes_of(std::span<const QuotaValue> quotas) noexcept {
 StreamWriter::StreamWriter(std::string& out, Version version, ByteOrder order)
     : out_(out), version_(version), order_(order) {
   out_.append(kIdent);
-  // Of the whole stream only these two are big-endian always.
+  // These two header fields are the only ones that are always big-endian.
   for (const std::uint32_t field :
        {static_cast<std::uint32_t>(version), std::uint32_t{order == ByteOrder::kBig}}) {
     const auto bytes = number_bytes(field, ByteOrder::kBig);
@@ -43,7 +43,7 @@ StreamWriter::StreamWriter(std::string& out, Version version, ByteOrder order)
 
 void StreamWriter::begin(RecordType type, std::size_t body_bytes) {
   number(static_cast<std::uint32_t>(type));
-  // As xenstored does, padding counts: its reader skips none.
+  // Include the padding in the length, as C xenstored does: its reader does not skip padding.
   number(static_cast<std::uint32_t>(padded(body_bytes)));
   body_ = out_.size();
 }

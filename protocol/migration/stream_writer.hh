@@ -1,4 +1,4 @@
-// Writes a state stream, record by record (conformance H8..H11).
+// Serialises a state stream record by record (conformance H8..H11).
 #pragma once
 
 #include <cstdint>
@@ -10,28 +10,33 @@
 
 namespace vxs::protocol::migration {
 
-/// Appends to a string that the caller may hand on and empty between two records. Pure; one thread.
+/// Appends records to a caller-owned string. The caller may flush and clear the string between
+/// records. Performs no I/O. Not thread-safe.
 ///
-/// put() returns false, and appends nothing, for what no record can hold: a path, token or value
-/// over 65534 or 65535 bytes, over 65535 permissions or quotas, input over 65535 bytes, output over
-/// kMaxBodyBytes, a connection id of 0, more `partial` than output, a NUL within a string, a
-/// committed node without permissions. The syntax of paths is not checked: the caller passes
-/// well-formed ones.
+/// put() returns false and appends nothing if the record cannot be encoded:
+/// - a path, token or quota name is longer than 65534 bytes or contains a NUL
+/// - a value or a connection's input is longer than 65535 bytes
+/// - a connection's output is longer than kMaxBodyBytes / 2, or shorter than `partial`
+/// - a list has more than 65535 permissions or quotas
+/// - a connection id is 0
+/// - a committed node has no permissions
+///
+/// The caller must pass well-formed paths; their syntax is not checked.
 class StreamWriter {
  public:
-  /// Appends the stream's header. `out` must outlive the writer.
+  /// Appends the stream header. `out` must outlive the writer.
   StreamWriter(std::string& out, Version version, ByteOrder order = kNativeOrder);
 
   [[nodiscard]] Version version() const noexcept { return version_; }
 
   [[nodiscard]] bool put(const Global& global);
   [[nodiscard]] bool put(const Connection& connection);
-  /// Version 1 has no depth: the watch is then written without it, and fires at any depth.
+  /// Version 1 cannot store a depth, so the watch is written without it and fires at any depth.
   [[nodiscard]] bool put(const Watch& watch);
   [[nodiscard]] bool put(const Transaction& transaction);
   [[nodiscard]] bool put(const Node& node);
   [[nodiscard]] bool put(const GlobalQuota& quota);
-  /// Version 1 has no features: they are then written as 0.
+  /// Version 1 cannot store features, so the field is written as 0.
   [[nodiscard]] bool put(const Domain& domain);
   [[nodiscard]] bool put(const End& end);
   [[nodiscard]] static bool put(const Unknown& unknown);
@@ -50,7 +55,7 @@ class StreamWriter {
   std::string& out_;
   Version version_;
   ByteOrder order_;
-  std::size_t body_ = 0;  ///< where in out_ the record's body begins
+  std::size_t body_ = 0;  ///< offset in out_ of the current record's body
 };
 
 }  // namespace vxs::protocol::migration

@@ -12,7 +12,7 @@ namespace {
 constexpr std::size_t kSpecifiedOffset = 12;
 constexpr std::size_t kCutOffset = 8;
 constexpr std::size_t kUnpaddedOffset = 10;
-/// The depth in the specified form, and what stands behind it.
+/// Offset of the two padding bytes that follow the depth in the specified layout.
 constexpr std::size_t kPadOffset = 10;
 
 bool all_zero(std::string_view bytes) noexcept {

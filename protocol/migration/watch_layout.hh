@@ -1,16 +1,21 @@
-// The three forms of WATCH_DATA_EXTENDED (conformance H11). Pure.
+// Detects which of three layouts a WATCH_DATA_EXTENDED record uses (conformance H11). All functions
+// are pure.
 //
-// Upstream's document has 12 bytes before the path: connection, both lengths, depth, two bytes of
-// zero. xenstored 4.22 writes the first 8 of them only and leaves the depth out, and reads the path
-// at offset 10. Nothing in the record says which of the three it is, so the strings do:
+// Xen's specification places 12 bytes before the path: the connection id, the path and token
+// lengths, the depth and two zero bytes. C xenstored 4.22 writes only the first 8 of them, omitting
+// the depth, but expects the path at offset 10 when reading. No field identifies the layout, so it
+// is inferred from the strings.
 //
-// A form fits if at its offset a path of exactly the length named stands (no byte but those of
-// paths, then a NUL), then a token of exactly its length, and zeros up to the record's end. For the
-// specified form the two bytes before the path have to be zero. No record fits two of them: shifted
-// by 2 or 4 bytes, the NUL of a path of three or five bytes and more falls into the path of the
-// other form, which has none; and shorter ones would need a zero where the other form has a
-// path's first byte. Only if none fits, the specified form is tried without looking at the two
-// bytes, which a reader shall ignore.
+// A layout matches if its offset holds a valid NUL-terminated path of the declared length, followed
+// by a token of the declared length and only zeros up to the end of the record. The specified
+// layout also requires the two bytes before the path to be zero.
+//
+// A record cannot match two layouts. The offsets differ by 2 or 4 bytes. If the path is longer than
+// that difference, its terminating NUL in one layout falls inside the path in the other layout. A
+// shorter path would require a zero byte where the other layout has the first byte of its path.
+//
+// If no layout matches, the specified layout is tried again without checking the two zero bytes,
+// because the specification requires readers to ignore them.
 #pragma once
 
 #include <cstddef>
@@ -26,24 +31,27 @@ struct WatchStrings {
   WatchLayout layout = WatchLayout::kSpecified;
   std::string_view path;
   std::string_view token;
-  /// Bytes of the body that belong to the record. xenstored 4.22 counts the 4 bytes it leaves out,
-  /// and so names up to 8 bytes more than there are: what follows them is the next record.
+  /// The number of body bytes that really belong to the record. C xenstored 4.22 includes the 4
+  /// omitted bytes in the record length, so after padding the declared length can extend up to 8
+  /// bytes into the next record.
   std::size_t body_bytes = 0;
 };
 
-/// Which form `body` has, given the lengths (with their NULs) it names. Nothing if none fits.
+/// Detects the layout of `body` and returns its strings, or nullopt if no layout matches. The
+/// lengths are those declared in the record and include the terminating NULs.
 [[nodiscard]] std::optional<WatchStrings> find_watch_strings(std::string_view body,
                                                              std::uint16_t path_length,
                                                              std::uint16_t token_length);
 
-/// Two NUL-terminated strings of exactly these lengths at `offset`; nothing if they are not there.
+/// Returns the path and the token at `offset`, or nullopt unless the path is valid and both are
+/// NUL-terminated strings of exactly the given lengths.
 [[nodiscard]] std::optional<WatchStrings> watch_strings_at(std::string_view body,
                                                            std::size_t offset,
                                                            std::uint16_t path_length,
                                                            std::uint16_t token_length);
 
-/// Whether this can be a watch's path as a client wrote it: the bytes of paths, at most
-/// kMaxStreamPath of them.
+/// Returns true if `path` is a valid watch path (relative, absolute or special) of at most
+/// kMaxStreamPath bytes.
 [[nodiscard]] bool is_stream_watch_path(std::string_view path);
 
 }  // namespace vxs::protocol::migration

@@ -414,7 +414,7 @@ TEST_F(StreamTest, WhatIsNoStreamIsSaidWithRecordAndByte) {
   const std::string rundir = files_.path();
   const Outcome cut = vxs(rundir, {"import", file_});
   EXPECT_EQ(cut.exit_code, 3);
-  EXPECT_THAT(cut.err, HasSubstr("the stream's header, byte 8: the stream ends here"));
+  EXPECT_THAT(cut.err, HasSubstr("stream header, byte 8: stream is truncated"));
   EXPECT_EQ(vxs(rundir, {"import", files_.path() + "/none"}).exit_code, 3);
   EXPECT_FALSE(std::filesystem::exists(rundir + "/journal"));
 }

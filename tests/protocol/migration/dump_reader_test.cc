@@ -89,10 +89,11 @@ TEST(DumpReader, H13_WhatGuestsMaySetThereIsPassedOverWithANote) {
   const std::vector<NodePerm> left{{.domid = 5}, {.domid = 6, .access = Access::kWrite}};
   EXPECT_EQ(reader.next(), Record(Node{.perms = left, .path = "/n"}));
   EXPECT_EQ(reader.next(), Record(End{}));
-  EXPECT_THAT(reader.notes(),
-              ElementsAre(HasSubstr("line 3: the watch of connection 5 on @a b was passed over"),
-                          HasSubstr("line 4: the watch"), HasSubstr("line 7: the special node"),
-                          HasSubstr("line 8: it is of a kind unknown here")));
+  EXPECT_THAT(
+      reader.notes(),
+      ElementsAre(HasSubstr("line 3: skipped watch of connection 5 on @a b: invalid"),
+                  HasSubstr("line 4: skipped watch"), HasSubstr("line 7: skipped special node"),
+                  HasSubstr("line 8: skipped line of unknown type")));
 }
 
 TEST(DumpReader, H13_LaterOnesWriteTheDepthOfAWatch) {
@@ -108,24 +109,25 @@ TEST(DumpReader, H13_LaterOnesWriteTheDepthOfAWatch) {
 
 TEST(DumpReader, H13_ADamagedTextIsAnError) {
   EXPECT_EQ(error_of(node("/", "n0")), "");
-  EXPECT_THAT(error_of("global,x\n"), HasSubstr("line 2: a field is missing, or is no number"));
+  EXPECT_THAT(error_of("global,x\n"), HasSubstr("line 2: missing or invalid numeric field"));
   EXPECT_THAT(error_of("global,1\nevtchn-dev,\n"), HasSubstr("line 3"));
   for (const std::string line : {"dom,5,1\n", "dom,99999,1,2,3\n", "dom,5,1,2,x\n", "socket,\n",
                                  "socket,-1\n", "socket,11x\n"}) {
-    EXPECT_THAT(error_of(line), HasSubstr("is no number")) << line;
+    EXPECT_THAT(error_of(line), HasSubstr("invalid numeric field")) << line;
   }
   for (const std::string line : {"store,2f,6e30\n", "store,2,6e30,\n", "store,zz,6e30,\n"}) {
-    EXPECT_THAT(error_of(line), HasSubstr("is not hexadecimal")) << line;
+    EXPECT_THAT(error_of(line), HasSubstr("invalid hexadecimal field")) << line;
   }
-  EXPECT_THAT(error_of("dom,5,1,2,3\nwatch,6,61,\n"), HasSubstr("not the connection's before it"));
-  EXPECT_THAT(error_of("watch,0,61,\n"), HasSubstr("not the connection's before it"));
-  EXPECT_THAT(error_of(node("a", "n0")), HasSubstr("a node that has no path"));
+  EXPECT_THAT(error_of("dom,5,1,2,3\nwatch,6,61,\n"),
+              HasSubstr("does not belong to the preceding"));
+  EXPECT_THAT(error_of("watch,0,61,\n"), HasSubstr("does not belong to the preceding"));
+  EXPECT_THAT(error_of(node("a", "n0")), HasSubstr("invalid node path"));
   for (const char* const perms : {"", "x0", "n", "n0x"}) {
-    EXPECT_THAT(error_of(node("/a", perms)), HasSubstr("unknown permission")) << perms;
+    EXPECT_THAT(error_of(node("/a", perms)), HasSubstr("invalid node permissions")) << perms;
   }
   const std::string whole = node("/a", "n0", "v");
   for (std::size_t size = 1; size < whole.size(); ++size) {
-    EXPECT_THAT(error_of(whole.substr(0, size)), HasSubstr("ends in the middle")) << size;
+    EXPECT_THAT(error_of(whole.substr(0, size)), HasSubstr("unexpected end of file")) << size;
   }
 }
 

@@ -56,7 +56,7 @@ TEST(HostileStream, H8_AnErrorSaysRecordAndOffset) {
   EXPECT_EQ(whole.error().type, static_cast<std::uint32_t>(RecordType::kNode));
   EXPECT_EQ(whole.error().offset, at + 4);
   EXPECT_EQ(describe(whole.error()),
-            "record 9 (NODE_DATA), byte " + std::to_string(at + 4) + ": this is no permission");
+            "record 9 (NODE_DATA), byte " + std::to_string(at + 4) + ": invalid permissions");
 }
 
 TEST(HostileStream, H8_EveryCutIsNoticed) {
