@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "daemon/server/accounts.hh"
+#include "store/byte_size.hh"
 
 namespace vxs::daemon {
 
@@ -48,10 +49,8 @@ void Account::add_memory(std::int64_t& part, std::int64_t bytes) {
     ++level.refused;
     level.refused_us = accounts_.clock_.wall_us();
     accounts_.say(*this, [&] {
-      return fmt::format(
-          "domain {} uses {} bytes of memory, above its soft limit "
-          "soft-memory of {}",
-          owner_.domid, used, soft);
+      return fmt::format("domain {} is using {} of memory, above its soft-memory quota of {}",
+                         owner_.domid, store::format_size(used), store::format_size(soft));
     });
   }
   above_soft_ = above;
@@ -80,7 +79,7 @@ void Account::hit(Quota quota) {
   ++level.refused;
   level.refused_us = accounts_.clock_.wall_us();
   accounts_.say(*this, [&] {
-    return fmt::format("domain {} reached its limit of {} ({}); `vxs quota {}` says more",
+    return fmt::format("domain {} exceeded its {} quota (limit {}); see `vxs quota {}`",
                        owner_.domid, config::quota_info(quota).name, limit(quota), owner_.domid);
   });
 }
@@ -118,14 +117,15 @@ void Account::refused(transactions::Resource resource, const transactions::Owner
   if (other != nullptr) other->hit(quota_of(resource));
 }
 
-// --- pausing -------------------------------------------------------------------
+// --- throttling ----------------------------------------------------------------
 
 std::uint8_t Account::blocked() const noexcept {
   if (!limits_) return 0;
   std::uint8_t reasons = 0;
-  // At the limit, not above it: as many as it says may be on their way.
+  // Throttle as soon as the limit is reached, because the next request would exceed it.
   if (!fits(Quota::kOutstanding, 1)) reasons |= kPauseOutstanding;
-  // What dom0 gave it (G4) it could never remove if it were not heard.
+  // Throttle only while output is queued, because sending it frees memory. Otherwise the guest
+  // could never remove the nodes that dom0 assigned to it (G4).
   if (!fits(Quota::kMemory, 0) && memory_.queue > 0) reasons |= kPauseMemory;
   if (credits_ <= 0) reasons |= kPauseCredits;
   if (accounts_.journal_is_short() && journal_round_ == accounts_.round_ &&
@@ -141,7 +141,8 @@ void Account::reconsider() {
   accounts_.touched_.push_back(shared_from_this());
 }
 
-/// Being paused is how the limit of outstanding requests stops a guest; that is no line in the log.
+/// The `outstanding` quota is enforced by throttling, so that counts as exceeding it. No warning is
+/// logged.
 void Account::count_pause() {
   if ((blocked() & kPauseOutstanding) == 0) return;
   Level& level = levels_[static_cast<std::size_t>(Quota::kOutstanding)];
@@ -163,7 +164,7 @@ void Account::note_debt() {
 std::uint32_t Account::credits_back() const noexcept {
   if (credits_ == kCredits) return 0;
   const std::int64_t back_us = credited_us_ + (kCredits - credits_) * kCreditIncomeUs;
-  return static_cast<std::uint32_t>((back_us + 999) / 1000);  // never too early
+  return static_cast<std::uint32_t>((back_us + 999) / 1000);  // round up
 }
 
 void Account::owe_until(std::uint32_t credits_back, std::int64_t now_us) {
@@ -188,15 +189,15 @@ void Account::lose_credit(std::int64_t now_us, Seq seq) {
   if (accounts_.observer_.wants(TraceSwitch::kWrl)) {
     accounts_.observer_.limited(
         owner_.domid,
-        fmt::format("pays for commit {}, by which a transaction of another failed: {} credits left",
-                    seq, credits_));
+        fmt::format(
+            "charged for commit {}, which caused a conflict in another domain; credits left: {}",
+            seq, credits_));
   }
   note_debt();
   if (credits_ == 0) {
     accounts_.say(*this, [&] {
       return fmt::format(
-          "domain {} has used up its credits: its writes made "
-          "transactions of others fail; its requests wait",
+          "throttling domain {}: its writes caused too many transaction conflicts in other domains",
           owner_.domid);
     });
   }
@@ -217,14 +218,14 @@ void Account::wrote(std::uint64_t bytes, std::uint64_t journal_bytes) {
   journal_used_ += bytes;
   if (accounts_.observer_.wants(TraceSwitch::kWrl)) {
     accounts_.observer_.limited(
-        owner_.domid, fmt::format("has written {} of its {} bytes of a journal that is nearly full",
+        owner_.domid, fmt::format("has used {} of its {}-byte share of the nearly full journal",
                                   journal_used_, accounts_.journal_share()));
   }
   if (journal_used_ >= accounts_.journal_share() && !paused_) {
     accounts_.say(*this, [&] {
       return fmt::format(
-          "domain {} has used up its share of a journal that is nearly "
-          "full; its requests wait until some of it is freed",
+          "throttling domain {} until journal space is freed: the journal is nearly full "
+          "and the domain has exhausted its share",
           owner_.domid);
     });
   }

@@ -1,8 +1,8 @@
-// How much one guest uses of the daemon, against its limits (conformance G1..G10, E13). Values
-// only; accounts.hh holds the accounts of all guests.
+// Tracks one domain's resource usage against its quotas (conformance G1..G10, E13). This is
+// bookkeeping only; accounts.hh manages the accounts of all domains.
 //
-// A guest may use exactly its limit (G2); a limit of 0 is none. An account without limits (dom0, a
-// domain without a ring) counts, and never refuses.
+// A guest may reach its limit but not exceed it (G2). A limit of 0 means unlimited. An account
+// without limits (dom0, or a domain without a ring) tracks usage but never denies a request.
 #pragma once
 
 #include <algorithm>
@@ -19,7 +19,7 @@ namespace vxs::daemon {
 
 class Accounts;
 
-/// A sum in which what was added counts half as much after each second.
+/// An exponentially decaying sum: the value is halved every second.
 class RecentSum {
  public:
   void add(std::uint64_t amount, std::int64_t now_us) noexcept {
@@ -35,15 +35,15 @@ class RecentSum {
   std::int64_t second_ = 0;
 };
 
-/// Why a guest's requests are not read. Bits.
+/// Bit flags for the reasons why a guest is throttled, which means that its requests are not read.
 enum PauseReason : std::uint8_t {
-  kPauseOutstanding = 1,  ///< G5
-  kPauseMemory = 2,       ///< G6, while something is queued whose sending frees memory
-  kPauseCredits = 4,      ///< E13
-  kPauseJournal = 8,      ///< its share of a journal that is nearly full is used up
+  kPauseOutstanding = 1,  ///< too many outstanding requests (G5)
+  kPauseMemory = 2,       ///< over the memory quota, with output still queued (G6)
+  kPauseCredits = 4,      ///< no conflict credits left (E13)
+  kPauseJournal = 8,      ///< exhausted its share of a nearly full journal
 };
 
-/// One thread.
+/// Not thread-safe. Must be owned by a std::shared_ptr and must not outlive its Accounts.
 class Account final : public transactions::Limits, public std::enable_shared_from_this<Account> {
  public:
   Account(Accounts& accounts, transactions::Owner owner) : accounts_(accounts), owner_(owner) {}
@@ -52,23 +52,23 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
 
   [[nodiscard]] const transactions::Owner& owner() const noexcept { return owner_; }
   [[nodiscard]] bool limited() const noexcept { return limits_.has_value(); }
-  /// 0: none.
+  /// Returns 0 if the resource is unlimited.
   [[nodiscard]] std::uint32_t limit(config::Quota quota) const noexcept {
     return limits_ ? (*limits_)[quota] : 0;
   }
 
-  /// How much is used of one resource. For limits of single requests and transactions only the
-  /// largest value is known.
+  /// The usage of one resource. For limits that apply to a single request or transaction, only the
+  /// peak is tracked.
   struct Level {
     std::uint64_t now = 0;
     std::uint64_t highest = 0;
-    std::uint64_t refused = 0;    ///< how often the limit stopped something
-    std::int64_t refused_us = 0;  ///< when last (wall clock)
+    std::uint64_t refused = 0;    ///< number of times the quota was exceeded
+    std::int64_t refused_us = 0;  ///< wall-clock time of the latest occurrence
   };
   [[nodiscard]] const Level& level(config::Quota quota) const noexcept {
     return levels_[static_cast<std::size_t>(quota)];
   }
-  /// What the memory consists of (G6).
+  /// Memory usage by category, in bytes (G6).
   struct Memory {
     std::int64_t nodes = 0;
     std::int64_t transactions = 0;
@@ -78,42 +78,44 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   };
   [[nodiscard]] const Memory& memory() const noexcept { return memory_; }
 
-  /// May `more` be added?
+  /// Returns whether usage can grow by `extra` without exceeding the limit.
   [[nodiscard]] bool fits(config::Quota quota, std::uint64_t more) const noexcept {
     const std::uint64_t most = limit(quota);
     return most == 0 || level(quota).now + more <= most;
   }
-  /// May a single request or transaction use so much?
+  /// Returns whether `value` is within a limit that applies to a single request or transaction.
   [[nodiscard]] bool allows(config::Quota quota, std::uint64_t value) const noexcept {
     const std::uint64_t most = limit(quota);
     return most == 0 || value <= most;
   }
-  /// A limit stopped something: counts it, and says so in the log at most once in 10 s per domain.
+  /// Records that `quota` was exceeded. Logs a warning at most once every 10 s per domain.
   void hit(config::Quota quota);
-  /// A single request or transaction used so much.
+  /// Raises the peak usage of `quota` to `value`, if that is higher.
   void saw(config::Quota quota, std::uint64_t value) noexcept;
 
-  // --- what is used ----------------------------------------------------------
+  // --- usage (the arguments are signed deltas) -------------------------------
   void add_nodes(std::int64_t nodes, std::int64_t bytes);
   void add_watches(std::int64_t count, std::int64_t bytes);
   void add_transactions(std::int64_t count, std::int64_t bytes);
-  /// Replies and events: their payload and 16 bytes each.
+  /// Each queued reply or event is charged as its payload plus the 16-byte header.
   void add_queued(std::int64_t bytes);
 
-  // --- pausing ---------------------------------------------------------------
-  /// PauseReason bits; 0: its requests may be read.
+  // --- throttling ------------------------------------------------------------
+  /// Returns a mask of ThrottleReason bits, or 0 if the guest's requests may be read.
   [[nodiscard]] std::uint8_t blocked() const noexcept;
-  /// The guest's commit `seq` made another domain's transaction fail. One commit costs one credit,
-  /// however many transactions it made fail (E13). A commit older than the last one paid for costs
-  /// nothing.
+  /// Charges one credit because the guest's commit `seq` caused a conflict in another domain's
+  /// transaction. A commit is charged once, however many transactions it caused to fail (E13).
+  /// Commits older than the last one charged are ignored.
   void lose_credit(std::int64_t now_us, Seq seq);
   [[nodiscard]] std::int64_t credits() const noexcept { return credits_; }
-  /// The debt, in a form that outlives the process: the millisecond of the monotonic clock in which
-  /// all credits are back, its lower 32 bits. 0: there is no debt.
+  /// Encodes the credit deficit in a form that survives a restart: the low 32 bits of the monotonic
+  /// time, in milliseconds, at which all credits will be replenished. Returns 0 if there is no
+  /// deficit.
   [[nodiscard]] std::uint32_t credits_back() const noexcept;
-  /// Takes over a debt from credits_back(). A time that is over, or cannot be true, is no debt.
+  /// Restores the deficit from a value of credits_full_ms(). A time that is in the past or
+  /// implausibly far in the future is ignored.
   void owe_until(std::uint32_t credits_back, std::int64_t now_us);
-  /// The guest appended so many bytes to a journal that has `journal_bytes` now.
+  /// Records that the guest appended `bytes` to the journal, whose size is now `journal_bytes`.
   void wrote(std::uint64_t bytes, std::uint64_t journal_bytes);
 
   // --- transactions::Limits ----------------------------------------------------
@@ -139,7 +141,7 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   friend class RequestInFlight;
   void add(config::Quota quota, std::int64_t count);
   void add_memory(std::int64_t& part, std::int64_t bytes);
-  /// Tells the Accounts if pausing is due, or its end.
+  /// Schedules this account for Accounts::apply_throttling() if its throttling state has changed.
   void reconsider();
   void refill(std::int64_t now_us) noexcept;
   void note_debt();
@@ -152,23 +154,24 @@ class Account final : public transactions::Limits, public std::enable_shared_fro
   Memory memory_;
   std::int64_t credits_ = kCredits;
   std::int64_t credited_us_ = 0;
-  Seq blamed_seq_ = 0;  ///< the newest commit paid for
+  Seq blamed_seq_ = 0;  ///< the latest commit that was charged a credit
   std::uint64_t journal_used_ = 0;
   RecentSum wrote_lately_;
   std::uint64_t journal_round_ = 0;
-  std::optional<std::int64_t> said_us_;  ///< the last line in the log
+  std::optional<std::int64_t> said_us_;  ///< monotonic time of the last warning
   bool above_soft_ = false;
   bool paused_ = false;
   bool touched_ = false;
   bool indebted_ = false;
 
  public:
-  static constexpr std::int64_t kCredits = 5;              ///< burst
-  static constexpr std::int64_t kCreditIncomeUs = 50'000;  ///< one credit in so long
+  static constexpr std::int64_t kCredits = 5;              ///< maximum balance
+  static constexpr std::int64_t kCreditIncomeUs = 50'000;  ///< time to regain one credit
 };
 
-/// A guest's request whose effects are not all delivered (G5). Its reply, and each event that it
-/// caused for another ring, hold this object until they are written or dropped.
+/// Counts a guest's request as outstanding for as long as this object exists (G5). The reply, and
+/// each event that the request caused on another ring, hold a reference until they are written or
+/// dropped.
 class RequestInFlight {
  public:
   explicit RequestInFlight(std::shared_ptr<Account> account);

@@ -12,16 +12,16 @@ namespace {
 using config::Quota;
 using transactions::Owner;
 
-/// One line in the log per domain and so long (G6).
+/// The minimum interval between warnings about one domain (G6).
 constexpr std::int64_t kLineUs = 10'000'000;
 
-/// Guests are at most so much ahead of history: a few seconds of its time.
+/// The maximum history backlog that guests may cause, equivalent to a few seconds of work.
 constexpr std::uint64_t kMostHistoryWork = 64U << 20;
 constexpr std::uint64_t kPieceOfWork = 64U << 10;
-/// The largest of a single request (docs/journal.md, "Frames").
+/// The largest record that a single request can produce (docs/journal.md, "Frames").
 constexpr std::uint64_t kSmallRecord = 2 * 4096 + 200;
 
-/// Why it waits, of PauseReason.
+/// Formats a mask of ThrottleReason bits as a comma-separated list.
 std::string reason_text(std::uint8_t reasons) {
   std::string text;
   const auto add = [&](PauseReason reason, std::string_view name) {
@@ -36,7 +36,7 @@ std::string reason_text(std::uint8_t reasons) {
 
 }  // namespace
 
-// --- who there is ----------------------------------------------------------------
+// --- opening and closing accounts ------------------------------------------------
 
 std::shared_ptr<Account> Accounts::open(const Owner& owner, const config::QuotaSettings& limits) {
   auto& account = accounts_[owner];
@@ -57,7 +57,8 @@ void Accounts::close(const Owner& owner) {
   std::erase_if(touched_, [&](const auto& one) { return one.get() == &account; });
   std::erase_if(indebted_, [&](const auto& one) { return one.get() == &account; });
   account.touched_ = account.indebted_ = false;
-  // Its nodes may keep it: what is opened again owes nothing, for nobody would let it go on.
+  // The account survives if it still owns nodes. Reset its credits, because it is no longer
+  // refilled and would otherwise be throttled indefinitely if it is reopened.
   account.credits_ = Account::kCredits;
   account.above_soft_ = false;
   if (account.level(Quota::kNodes).now != 0) return;
@@ -85,7 +86,7 @@ Account* Accounts::open_of(DomId domid) const {
   return nullptr;
 }
 
-// --- counting --------------------------------------------------------------------
+// --- usage accounting ------------------------------------------------------------
 
 void Accounts::adjust(const Owner& owner, std::int64_t nodes, std::int64_t bytes) {
   if (last_ == nullptr || last_->owner() != owner) {
@@ -107,9 +108,9 @@ std::vector<std::string> Accounts::check(const store::Tree& tree) const {
   const auto compare = [&](const Owner& owner, std::int64_t nodes, std::int64_t bytes) {
     const auto share = again.of(owner);
     if (share.nodes == nodes && share.bytes == bytes) return;
-    findings.push_back(
-        fmt::format("domain {}: {} nodes of {} bytes are accounted, it owns {} of {}", owner.domid,
-                    nodes, bytes, share.nodes, share.bytes));
+    findings.push_back(fmt::format(
+        "domain {}: node accounting mismatch: recorded {} ({} bytes), actual {} ({} bytes)",
+        owner.domid, nodes, bytes, share.nodes, share.bytes));
   };
   for (const auto& [owner, account] : accounts_) {
     compare(owner, static_cast<std::int64_t>(account->level(Quota::kNodes).now),
@@ -117,8 +118,10 @@ std::vector<std::string> Accounts::check(const store::Tree& tree) const {
     const auto& memory = account->memory();
     const std::int64_t sum = memory.nodes + memory.transactions + memory.watches + memory.queue;
     if (sum != static_cast<std::int64_t>(account->level(Quota::kMemory).now)) {
-      findings.push_back(fmt::format("domain {}: its memory is accounted as {}, its parts are {}",
-                                     owner.domid, account->level(Quota::kMemory).now, sum));
+      findings.push_back(
+          fmt::format("domain {}: memory accounting mismatch: recorded {} bytes, but the "
+                      "categories add up to {}",
+                      owner.domid, account->level(Quota::kMemory).now, sum));
     }
   }
   for (const auto& [owner, share] : again.shares()) {
@@ -151,7 +154,7 @@ void Accounts::say(Account& account, const std::function<std::string()>& sentenc
   observer_.warn(sentence());
 }
 
-// --- pausing ---------------------------------------------------------------------
+// --- throttling ------------------------------------------------------------------
 
 void Accounts::apply_pauses(const std::function<void(DomId domid, bool paused)>& pause) {
   if (touched_.empty()) return;
@@ -160,13 +163,13 @@ void Accounts::apply_pauses(const std::function<void(DomId domid, bool paused)>&
   for (const auto& account : touched) {
     account->touched_ = false;
     const bool rests = account->blocked() != 0;
-    // A guest that was paused and released since the last call is resumed as well, because the
-    // transport has dropped it from its queue.
+    // Also resume a guest that was throttled only briefly between two calls, because the transport
+    // has removed it from its queue.
     if (rests && account->paused_) continue;
     if (rests) account->count_pause();
     if (rests != account->paused_ && observer_.wants(logging::TraceSwitch::kWrl)) {
       observer_.limited(account->owner().domid,
-                        rests ? "waits: " + reason_text(account->blocked()) : "goes on");
+                        rests ? "throttled: " + reason_text(account->blocked()) : "resumed");
     }
     account->paused_ = rests;
     pause(account->owner().domid, rests);
@@ -183,7 +186,8 @@ void Accounts::advance(std::uint64_t journal_bytes) {
   });
   share_journal(journal_bytes);
   if (!short_) return;
-  for (const auto& [owner, account] : accounts_) account->reconsider();  // time makes it less
+  // is_light_writer() changes over time, because the sums decay.
+  for (const auto& [owner, account] : accounts_) account->reconsider();
 }
 
 std::optional<std::int64_t> Accounts::next_us() const noexcept {
@@ -197,12 +201,13 @@ std::optional<std::int64_t> Accounts::next_us() const noexcept {
   return next;
 }
 
-// --- room in the journal -----------------------------------------------------------
+// --- journal space -----------------------------------------------------------------
 
 void Accounts::share_journal(std::uint64_t journal_bytes) {
   if (journal_budget_ == 0) return;
   const bool was_short = short_;
-  // A record of 2 KB can be a hundred times as much work for history as it takes here.
+  // The history backlog counts too, because a 2 KB record can cost a hundred times its size to
+  // write to history.
   const std::uint64_t most = std::min(journal_budget_, kMostHistoryWork);
   const std::uint64_t used = std::max(journal_bytes, history_bytes_ * (journal_budget_ / most));
   short_ = used > ample();
@@ -210,7 +215,7 @@ void Accounts::share_journal(std::uint64_t journal_bytes) {
   journal_bytes_ = used;
   if (short_ == was_short && !(short_ && freed)) return;
   ++round_;
-  // The last eighth is for those who write little.
+  // Reserve an eighth of the budget for light writers.
   const std::uint64_t most_shared = for_guests() - journal_budget_ / 8;
   const std::uint64_t left = most_shared - std::min(most_shared, used);
   share_ = short_ ? left / std::max<std::size_t>(open_count_, 1) : 0;
@@ -221,12 +226,12 @@ Accounts::Room Accounts::room_for(const Account& account, std::uint64_t bytes,
                                   std::uint64_t journal_bytes) {
   if (journal_budget_ == 0) return Room::kFits;
   share_journal(journal_bytes);
-  // Two segments, a sixteenth of the budget each, are there always.
+  // The journal always holds two segments, each a sixteenth of the budget.
   if (bytes > for_guests() - journal_budget_ / 8) return Room::kNever;
   if (journal_bytes + bytes > for_guests()) return Room::kLater;
   if (!short_ || wrote_little(account)) return Room::kFits;
   const std::uint64_t used = account.journal_round_ == round_ ? account.journal_used_ : 0;
-  // However small the shares are, each guest gets on.
+  // Allow one small record per round, so that every guest makes progress even with a tiny share.
   const bool first = used == 0 && bytes <= kSmallRecord;
   return first || used + bytes <= share_ ? Room::kFits : Room::kLater;
 }

@@ -14,10 +14,11 @@ using protocol::MessageType;
 
 namespace {
 
-/// Longer than checkpoint and history need to free a journal, on a machine that is busy.
+/// The maximum wait for journal space. It exceeds the time that a checkpoint and the history writer
+/// need to free space on a busy machine.
 constexpr std::int64_t kRoomUs = 60'000'000;
 
-/// The path that a write names. Nothing: the request writes nothing, or is malformed.
+/// Returns the path that the request modifies, or nullopt if it is not a write or is malformed.
 std::optional<std::string_view> named_path(const Header& header, std::string_view payload) {
   switch (static_cast<MessageType>(header.type)) {
     case MessageType::kWrite:
@@ -32,7 +33,8 @@ std::optional<std::string_view> named_path(const Header& header, std::string_vie
   }
 }
 
-/// The largest size that the record of a guest's request can have. 0: it makes no record.
+/// Returns an upper bound on the size of the request's journal record, or 0 if it produces no
+/// record.
 std::uint64_t record_bound(const Connection& connection, const Header& header,
                            std::string_view payload) {
   switch (static_cast<MessageType>(header.type)) {
@@ -105,12 +107,11 @@ bool Admission::hold_for_guards(Connection& connection, const Header& header,
   if (!until) return false;
   ++delayed_writes_;
   if (observer_.wants(logging::TraceSwitch::kWrl)) {
-    observer_.limited(
-        connection.caller().domid,
-        fmt::format("waits up to {} ms with {}: what it changes made transactions of the toolstack "
-                    "fail",
-                    (*until - clock_.monotonic_us() + 999) / 1000,
-                    protocol::message_name(header.type)));
+    observer_.limited(connection.caller().domid,
+                      fmt::format("delayed by up to {} ms: {} affects nodes that caused toolstack "
+                                  "transactions to conflict",
+                                  (*until - clock_.monotonic_us() + 999) / 1000,
+                                  protocol::message_name(header.type)));
   }
   hold(connection, {.header = header, .payload = std::string(payload), .until_us = *until});
   return true;
@@ -118,7 +119,7 @@ bool Admission::hold_for_guards(Connection& connection, const Header& header,
 
 Admission::Verdict Admission::ask_for_room(Connection& connection, const Header& header,
                                            std::string_view payload) {
-  // Between "short" and "full" there is room for any small record.
+  // Until journal space is reported as low, any small record is certain to fit.
   const bool may_be_large = header.type == static_cast<std::uint32_t>(MessageType::kTransactionEnd);
   if (!may_be_large && !accounts_.journal_is_short()) return Verdict::kGo;
   const std::uint64_t bytes = record_bound(connection, header, payload);
@@ -133,7 +134,7 @@ Admission::Verdict Admission::ask_for_room(Connection& connection, const Header&
   return Verdict::kWait;
 }
 
-// --- requests that wait ----------------------------------------------------------
+// --- held requests ---------------------------------------------------------------
 
 bool Admission::has_room(const Connection& connection) {
   return accounts_.room_for(*connection.account, connection.held.record_bytes, journal_.bytes()) ==
@@ -160,11 +161,12 @@ std::vector<ConnectionId> Admission::due(std::int64_t now_us) {
 }
 
 Admission::Verdict Admission::admit_held(const Connection& connection, std::int64_t now_us) {
-  // An earlier request of this pass may have reset the ring, which drops its request.
+  // An earlier request in this loop iteration may have reset the ring, which drops the held
+  // request.
   if (connection.waits_for() != Connection::Wait::kAdmission) return Verdict::kWait;
-  // The guards are not asked again, because the request has waited long enough.
+  // Do not check the guards again: the request has already waited for its full delay.
   if (connection.held.record_bytes == 0) return Verdict::kGo;
-  // One in a pass, because it may be heavy work.
+  // Admit only one per loop iteration, because these requests can be expensive.
   if (room_is_due_) return Verdict::kWait;
   const bool fits = has_room(connection);
   if (!fits && connection.held.until_us > now_us) return Verdict::kWait;
@@ -180,10 +182,10 @@ Connection::Held Admission::take(Connection& connection) {
 }
 
 std::optional<std::int64_t> Admission::next_us() const noexcept {
-  if (room_is_due_ && holds_any()) return 0;  // at once
+  if (room_is_due_ && holds_any()) return 0;  // immediately
   std::optional<std::int64_t> next;
   for (const Connection* connection : held_) {
-    if (connection->held.start) continue;  // waits for no clock
+    if (connection->held.start) continue;  // has no deadline
     next = std::min(next.value_or(connection->held.until_us), connection->held.until_us);
   }
   return next;

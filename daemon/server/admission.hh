@@ -1,11 +1,11 @@
-// Decides whether a request is carried out now, and holds those that must wait
-// (docs/architecture.md, "Quotas and fairness"). Three kinds wait:
+// Admission control: decides whether a request can be executed now, and holds it otherwise
+// (docs/architecture.md, "Quotas and fairness"). Three kinds of request are held:
 //
-// - a TRANSACTION_START, while a live update waits for transactions to end (H6);
-// - a guest's write to what a guarded transaction has read (fairness.hh);
-// - a guest's request for whose record the journal has no room yet.
+// - TRANSACTION_START, while a live update is waiting for open transactions to end (H6);
+// - a guest's write to a path that a guarded transaction has read (fairness.hh);
+// - a guest's request whose record does not yet fit in the journal.
 //
-// It carries out nothing itself. Only the main thread uses it.
+// The caller executes the requests. Main thread only.
 #pragma once
 
 #include <cstdint>
@@ -24,15 +24,15 @@ class Admission {
  public:
   enum class Verdict : std::uint8_t {
     kWait,    ///< the request is held (Connection::Wait::kAdmission)
-    kGo,      ///< carry it out
-    kNoRoom,  ///< carry it out, but refuse a change of the tree with ENOSPC
+    kGo,      ///< execute the request
+    kNoRoom,  ///< execute the request, but fail any change to the tree with ENOSPC
   };
 
   /// All references must outlive this object.
   Admission(Accounts& accounts, const store::Journal& journal, Clock& clock, Observer& observer)
       : accounts_(accounts), journal_(journal), clock_(clock), observer_(observer) {}
 
-  /// Judges a new request, and keeps a copy of it if it must wait.
+  /// Checks a new request. If it must wait, stores a copy in the connection.
   [[nodiscard]] Verdict admit(Connection& connection, const protocol::Header& header,
                               std::string_view payload) {
     if (starts_held_ && hold_start(connection, header, payload)) return Verdict::kWait;
@@ -42,22 +42,25 @@ class Admission {
   }
 
   [[nodiscard]] bool holds_any() const noexcept { return !held_.empty(); }
-  /// Call it once per pass: the connections whose requests may be due, oldest first. They come by
-  /// id, because carrying out one request may end another connection (J22).
+  /// Returns the connections whose held requests may be ready, oldest first. Call it once per loop
+  /// iteration. It returns ids rather than pointers, because executing one request can destroy
+  /// another connection (J22).
   [[nodiscard]] std::vector<ConnectionId> due(std::int64_t now_us);
-  /// Judges a request of due() again, right before its turn. It stays held until take().
+  /// Rechecks a request from due() just before it is executed. The request remains held until
+  /// take().
   [[nodiscard]] Verdict admit_held(const Connection& connection, std::int64_t now_us);
-  /// Ends the wait and returns the request. Returns an empty one if the connection has none held.
+  /// Ends the wait and returns the held request, or an empty request if there is none.
   Connection::Held take(Connection& connection);
-  /// When a held request is due (monotonic). Nothing: none waits for a point in time.
+  /// Returns the monotonic time at which the next held request is due, or nullopt if no held
+  /// request has a deadline.
   [[nodiscard]] std::optional<std::int64_t> next_us() const noexcept;
 
-  /// While `held`, TRANSACTION_START waits if its connection has no open transaction.
+  /// While `held` is true, holds TRANSACTION_START on connections that have no open transaction.
   void hold_starts(bool held) noexcept { starts_held_ = held; }
-  /// A guest's request waits until a checkpoint frees a part of the journal.
+  /// Returns whether any guest's request is waiting for a checkpoint to free journal space.
   [[nodiscard]] bool waits_for_room() const noexcept;
   [[nodiscard]] Guards& guards() noexcept { return guards_; }
-  /// How many writes waited for a guarded transaction.
+  /// The number of writes that have been delayed by a guarded transaction.
   [[nodiscard]] std::uint64_t delayed_writes() const noexcept { return delayed_writes_; }
 
  private:
@@ -80,7 +83,8 @@ class Admission {
   Guards guards_;
   std::vector<Connection*> held_;  ///< oldest first
   bool starts_held_ = false;
-  /// This pass admitted a request that had waited for room. The next pass tries another one.
+  /// Set when this loop iteration has admitted a request that was waiting for journal space. The
+  /// next iteration tries another.
   bool room_is_due_ = false;
   std::uint64_t delayed_writes_ = 0;
   std::string path_scratch_;

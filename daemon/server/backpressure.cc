@@ -7,38 +7,45 @@
 #include <vector>
 
 #include "protocol/ring_page.hh"
+#include "store/byte_size.hh"
 
 namespace vxs::daemon {
 namespace {
 
 using config::Quota;
 
-/// A guest with more unread events than this at one watcher is flooding it. That is about a
-/// thousand typical events. The watcher's replies have to queue behind them.
+/// A guest is flooding a watcher if it has caused more than this many bytes of unread events, or
+/// about a thousand typical events. The watcher's replies have to queue behind them.
 constexpr std::size_t kFloodBytes = 64 * 1024;
 /// A guest whose large transactions change more paths than this in about a second is flooding all
 /// its watchers. Their queues here may stay short, but Linux and xenopsd queue events internally.
 constexpr std::uint64_t kFloodPaths = 4096;
-/// Fewer events than this for one of a guest's watches can only be large because of its tokens.
+/// If each of a guest's watches has fewer events than this, the backlog can only be large because
+/// the guest chose long tokens.
 constexpr std::size_t kFloodEventsPerWatch = 32;
 /// A ring that keeps a guest waiting this long, or a dom0 client that reads nothing for this long,
 /// no longer throttles writers.
 constexpr std::int64_t kStallUs = 1'000'000;
 
-/// A guest that reads just often enough would throttle its driver domain indefinitely. Each tick
-/// that finds it keeping a writer waiting for kStrikeUs is a strike. After kStrikes of them it
-/// throttles no writer, until kPardonUs have passed since the last.
+/// A guest that reads just often enough could throttle its driver domain indefinitely. It therefore
+/// gets a strike for each tick at which it has kept a writer waiting for kStrikeUs. After
+/// kMaxStrikes it no longer throttles writers, until kStrikeResetUs have passed since the last
+/// strike.
 constexpr std::int64_t kStrikeUs = 20'000;
 constexpr unsigned kStrikes = 6;
 constexpr std::int64_t kPardonUs = 30'000'000;
-/// The longest wait of a dom0 client before each request, well below libxl's timeouts.
+/// The maximum delay per request of a throttled dom0 client, well below libxl's timeouts.
 constexpr std::int64_t kMaxThrottleUs = 2'000'000;
 
 std::int64_t as_signed(std::uint64_t bytes) { return static_cast<std::int64_t>(bytes); }
 
-// Coalescing rewrites the whole queue, so it waits until it can free a fixed fraction. That keeps
-// the cost per event constant. At a memory limit the fraction is small, because the limit can be
-// exceeded by as much.
+std::string format_event_count(std::size_t count) {
+  return fmt::format("{} watch event{}", count, count == 1 ? "" : "s");
+}
+
+// Coalescing rewrites the whole queue, so it is deferred until it can free a fixed fraction of the
+// queue. This keeps the amortised cost per event constant. At a memory limit the fraction is small,
+// because the limit can be overshot by that fraction.
 bool worth_coalescing(const Outbox& outbox, std::size_t bytes) {
   return bytes > outbox.unsent() / 2;
 }
@@ -75,7 +82,8 @@ void Backpressure::connected(Connection& client) {
     (void)backlog_of(client);  // so that inherited events expire
     return;
   }
-  // Otherwise clients that connect for each write, such as xenstore-write, would never wait.
+  // Throttle new connections too. Otherwise clients that reconnect for each write, such as
+  // xenstore-write, would never wait.
   for (const auto& [id, backlog] : backlogs_) throttle(backlog, client);
 }
 
@@ -91,7 +99,7 @@ std::int64_t Backpressure::free_bytes(const Connection& watcher) const noexcept 
       as_signed(max_event_bytes_) - as_signed(watcher.outbox.unsent_event_bytes());
   const std::uint32_t quota = watcher.account ? watcher.account->limit(Quota::kMemory) : 0;
   if (quota == 0) return in_queue;
-  // Up to half of the quota may be floods from before a restart, which cannot be coalesced.
+  // Events inherited across a restart cannot be coalesced, so exempt them, up to half of the quota.
   const std::uint64_t exempt = std::min<std::uint64_t>(watcher.outbox.inherited_bytes(), quota / 2);
   return std::min(
       in_queue, as_signed(quota + exempt) - as_signed(watcher.account->level(Quota::kMemory).now));
@@ -109,15 +117,15 @@ bool Backpressure::make_room(Connection& watcher, EventSource source, std::size_
     coalesce_flood(watcher, guests);
   }
 
-  // All guests together get half of the memory that is otherwise free, so that many small floods
-  // cannot make the watcher's own requests fail with ENOMEM.
+  // Events caused by guests may together use only half of the watcher's remaining memory, so that
+  // many small floods cannot make the watcher's own requests fail with ENOMEM.
   const auto free_after = [&] { return free_bytes(watcher) - as_signed(bytes); };
   while (as_signed(outbox.coalescible_guest_bytes()) > free_after() &&
          worth_coalescing_at_limit(outbox, outbox.coalescible_guest_bytes())) {
     coalesce_largest(watcher);
   }
 
-  // Guests' events that are still to be coalesced do not count against other events.
+  // Memory that coalescing guests' events could reclaim counts as free.
   const std::size_t reclaimable = outbox.coalescible_guest_bytes();
   if (free_after() + as_signed(reclaimable) >= 0) return true;
   if (outbox.unsent_event_bytes() - reclaimable + bytes <= max_event_bytes_) return false;  // D16
@@ -158,12 +166,12 @@ void Backpressure::coalesce_flood(Connection& watcher, std::span<const EventSour
   const bool gone = guest == connections_.end();
   const DomId domid = gone ? kDomIdInvalid : guest->second->caller().domid;
   warn(Warning::kFlood,
-       fmt::format(
-           "coalesced {} watch events that {} caused for {}; other domains' events are unaffected",
-           count, gone ? "a destroyed domain" : fmt::format("domain {}", domid),
-           watcher.describe()));
-  // A guest must not be able to put the blame for its own watches, or for not reading its ring, on
-  // the domain that writes.
+       fmt::format("coalesced {} that {} caused for {}; other domains' events are unaffected",
+                   format_event_count(count),
+                   gone ? "a destroyed domain" : fmt::format("domain {}", domid),
+                   watcher.describe()));
+  // Do not blame the writing domain for a backlog that a guest caused through its own watches or by
+  // not reading its ring.
   const bool watchers_fault =
       watcher.account && (guests.front() == watcher.id() || backlog_of(watcher).stalled ||
                           most_per_watch < kFloodEventsPerWatch);
@@ -174,10 +182,10 @@ void Backpressure::coalesce_host_events(Connection& watcher) {
   const std::size_t count = watcher.outbox.coalesce({&kHostSource, 1}).events;
   if (count == 0) return;
   losses_.coalesced += count;
-  warn(Warning::kQueueLimit,
-       fmt::format("coalesced {} watch events for {}: its unread events reached "
-                   "the limit of {} KiB",
-                   count, watcher.describe(), max_event_bytes_ / 1024));
+  warn(Warning::kQueueLimit, fmt::format("coalesced {} for {}: its unread events reached "
+                                         "the limit of {}",
+                                         format_event_count(count), watcher.describe(),
+                                         store::format_size(max_event_bytes_)));
   if (!watcher.account) record_missed(watcher, count);
 }
 
@@ -187,8 +195,8 @@ void Backpressure::dropped(Connection& watcher, EventSource source) {
   if (!watcher.account) {
     warn(Warning::kQueueLimit,
          fmt::format("dropped a watch event for {}: its unread events reached "
-                     "the limit of {} KiB",
-                     watcher.describe(), max_event_bytes_ / 1024));
+                     "the limit of {}",
+                     watcher.describe(), store::format_size(max_event_bytes_)));
     return record_missed(watcher, 1);
   }
   Backlog& backlog = backlog_of(watcher);
@@ -221,7 +229,7 @@ void Backpressure::out_of_memory(Connection& watcher) {
 
 // --- throttling --------------------------------------------------------------------
 
-// Guests' events do not count, or a flood could make dom0 wait.
+// Events caused by guests are excluded. Otherwise a guest's flood could throttle dom0.
 bool Backpressure::is_congested(const Connection& watcher) const noexcept {
   const Outbox& outbox = watcher.outbox;
   return outbox.unsent_event_bytes() - outbox.coalescible_guest_bytes() > max_event_bytes_ / 2;
@@ -229,7 +237,7 @@ bool Backpressure::is_congested(const Connection& watcher) const noexcept {
 
 void Backpressure::queued(Connection& watcher, Connection* writer, const Cause& request) {
   Backlog& backlog = backlog_of(watcher);
-  if (watcher.outbox.unsent_events() == 1) backlog.stalled = false;  // it had read all others
+  if (watcher.outbox.unsent_events() == 1) backlog.stalled = false;  // the watcher had caught up
   if (writer == &watcher) return;
   if (request) {
     const bool throttles = !backlog.stalled && backlog.strikes < kStrikes;
@@ -266,13 +274,13 @@ void Backpressure::unthrottle_if(const std::function<bool(const Backlog&, std::i
   });
 }
 
-// --- the passage of time -------------------------------------------------------------
+// --- periodic checks -----------------------------------------------------------------
 
 void Backpressure::tick() {
   const std::int64_t now = clock_.monotonic_us();
   for (auto& [id, backlog] : backlogs_) {
     Connection& watcher = *backlog.watcher;
-    // A watcher cannot read output that waits for the journal.
+    // Output that is waiting for the journal cannot be read, so it does not count as a stall.
     if (watcher.outbox.position() != backlog.position || !watcher.outbox.has_sendable()) {
       backlog.position = watcher.outbox.position();
       backlog.progress_us = now;
@@ -284,7 +292,8 @@ void Backpressure::tick() {
       classify_drops(backlog);
       expire(backlog, now);
     } else if (is_congested(watcher)) {
-      // A socket polls as writable only when it is mostly empty. Sending detects slower progress.
+      // A socket polls as writable only when its buffer is mostly empty, so try to send in order to
+      // detect slow progress.
       wake_(watcher);
     }
   }
@@ -326,18 +335,19 @@ void Backpressure::expire(const Backlog& backlog, std::int64_t now_us) {
   losses_.expired += count;
   wake_(watcher);
   warn(Warning::kExpired,
-       fmt::format("dropped {} watch events for domain {}: it has not read its ring for {} s",
-                   count, watcher.caller().domid, watch_event_us_ / 1'000'000));
+       fmt::format("dropped {} for domain {}: it has not read its ring for {} s",
+                   format_event_count(count), watcher.caller().domid, watch_event_us_ / 1'000'000));
 }
 
-// Dropped events are a host problem only if the guest reads its ring, so that a higher quota would
-// help. Up to a ring's worth of output can be sent without the guest reading any of it.
+// Dropped events are reported to the administrator only if the guest is reading its ring, because
+// only then would a higher quota help. Up to one ring's worth of output can be sent without the
+// guest reading any of it.
 void Backpressure::classify_drops(Backlog& backlog) {
   if (backlog.dropped == 0) return;
   Connection& watcher = *backlog.watcher;
   const bool reads = backlog.position > backlog.dropped_at + protocol::kRingSize;
   if (reads) record_missed(watcher, backlog.dropped);
-  // With nothing queued, the guest's other usage fills the quota.
+  // If nothing is queued, the guest's other usage must be what exhausts the quota.
   const bool over_quota = reads || watcher.outbox.empty();
   if (over_quota) watcher.account->hit(Quota::kMemory);
   if (over_quota || backlog.idle) backlog.dropped = 0;

@@ -24,8 +24,8 @@
 
 namespace vxs::daemon {
 
-/// Events that were not delivered as fired, for `CONTROL vxs-status`. The three counters start at
-/// zero in each process; the incidents are restored after a restart.
+/// Counts watch events that were dropped or coalesced, for `CONTROL vxs-status`. The three counters
+/// start at zero in each process; the incidents are restored after a restart.
 struct EventLosses {
   std::uint64_t expired = 0;    ///< left unread by a guest (D15)
   std::uint64_t dropped = 0;    ///< too long (B9), over the watcher's limit (D16), or no memory
@@ -40,8 +40,9 @@ struct EventLosses {
   };
   /// Events that a dom0 client lost. `domid` is the watcher's.
   Incident missed;
-  /// Events from other domains that a guest lost although it reads its ring. Separate, so that a
-  /// guest cannot hide a loss of dom0's. `domid` is the watcher's.
+  /// Events from other domains that a guest lost even though it was reading its ring. They are
+  /// counted separately so that a guest's losses cannot mask those of dom0. `domid` is the
+  /// watcher's.
   Incident missed_by_guests;
   /// How often guest `domid` flooded another domain's watcher.
   Incident floods;
@@ -50,26 +51,26 @@ struct EventLosses {
 /// Main thread only. A watcher is a guest if its connection has an account.
 class Backpressure {
  public:
-  /// Tells the transport to look at a connection again.
+  /// Asks the transport to service a connection again.
   using Wake = std::function<void(Connection&)>;
 
-  /// All references must outlive this object. The last two parameters are those of ServerOptions.
+  /// All references must outlive this object. See ServerOptions for the last two parameters.
   Backpressure(const Watches::Connections& connections, Clock& clock, Observer& observer, Wake wake,
                std::size_t max_event_bytes, std::int64_t watch_event_us);
 
   /// Coalesces queued events where necessary. Returns whether `watcher` may be given another event
   /// of `bytes` bytes from `source`. Amortised cost: proportional to `bytes`.
   [[nodiscard]] bool make_room(Connection& watcher, EventSource source, std::size_t bytes);
-  /// Counts an event that was merged into the replacement of an earlier flood.
+  /// Counts an event that was merged into an already queued, coalesced event.
   void count_coalesced() noexcept { ++losses_.coalesced; }
-  /// Counts and logs an event for which make_room() failed.
+  /// Counts and logs an event for which reserve_space() failed.
   void dropped(Connection& watcher, EventSource source);
   /// Counts and logs an event that does not fit into a message (B9).
   void too_long(Connection& watcher);
   /// Counts and logs an event that is within all limits, but that the outbox could not store.
   void out_of_memory(Connection& watcher);
-  /// Call this after queueing an event. Throttles the client whose request fired it, if necessary.
-  /// `writer` is that client, or nullptr. `request` is set if the writer is a guest.
+  /// Call this after queueing an event. Throttles the client whose request fired the event, if
+  /// necessary. `writer` is that client, or nullptr. `request` is set if the writer is a guest.
   void queued(Connection& watcher, Connection* writer, const Cause& request);
   /// Records that `guest` committed a large transaction with `paths` changed paths. Returns whether
   /// it does so at a rate that amounts to a flood.
@@ -81,13 +82,13 @@ class Backpressure {
   void resume_writers();
   /// Detects stalled watchers and expires events. Call it several times a second.
   void tick();
-  /// Call it for each new or resumed connection.
+  /// Must be called for each new or resumed connection.
   void connected(Connection& client);
-  /// Call it before a connection is destroyed.
+  /// Must be called before a connection is destroyed.
   void forget(Connection& watcher);
 
   void set_watch_event_us(std::int64_t timeout) noexcept { watch_event_us_ = timeout; }
-  /// Continues from the losses of the previous process. Call it before the first event.
+  /// Restores the losses recorded by the previous process. Must be called before the first event.
   void restore_losses(EventLosses losses) noexcept { losses_ = std::move(losses); }
   [[nodiscard]] const EventLosses& losses() const noexcept { return losses_; }
 
@@ -95,21 +96,23 @@ class Backpressure {
   /// The state of a watcher with recent events. tick() removes it when it is no longer needed.
   struct Backlog {
     Connection* watcher = nullptr;
-    std::uint64_t position = 0;      ///< of its outbox at `progress_us`
-    std::int64_t progress_us = 0;    ///< when it was last seen to read
-    std::int64_t unattached_us = 0;  ///< when its ring was last seen to be unattached
-    /// It kept a guest waiting for too long, and throttles no guest until it has read all events.
+    std::uint64_t position = 0;      ///< outbox position at `progress_us`
+    std::int64_t progress_us = 0;    ///< when the watcher last read any output
+    std::int64_t unattached_us = 0;  ///< when its ring was last found unattached
+    /// The watcher kept a guest waiting too long. It throttles no guest until it has read all
+    /// events.
     bool stalled = false;
-    /// How many ticks recently found it keeping a guest waiting, and when the last of them was.
+    /// The number of recent ticks at which the watcher was keeping a guest waiting, and the time of
+    /// the last one.
     unsigned strikes = 0;
     std::int64_t strike_us = 0;
-    /// It read nothing for a second, and throttles no dom0 client until it reads again.
+    /// The watcher has read nothing for a second. It throttles no dom0 client until it reads again.
     bool idle = false;
     /// Events dropped for a guest, while it is not yet known whether the guest reads its ring.
     std::uint64_t dropped = 0;
-    std::uint64_t dropped_at = 0;  ///< the outbox's position at the first of them
+    std::uint64_t dropped_at = 0;  ///< outbox position at the first of these drops
   };
-  /// Each kind of log line is written at most once in ten seconds.
+  /// Each kind of warning is logged at most once every ten seconds.
   enum class Warning : std::uint8_t { kFlood, kQuota, kQueueLimit, kExpired, kTooLong, kNoMemory };
 
   /// Finds or creates the watcher's Backlog, and updates its progress.
@@ -118,15 +121,17 @@ class Backpressure {
   [[nodiscard]] std::int64_t free_bytes(const Connection& watcher) const noexcept;
   /// Whether the watcher's queue is long enough to throttle dom0 clients.
   [[nodiscard]] bool is_congested(const Connection& watcher) const noexcept;
-  /// Coalesces the events of `guests`, of which the first is the largest.
+  /// Coalesces the events caused by `guests`. The first guest is the one with the largest backlog.
   void coalesce_flood(Connection& watcher, std::span<const EventSource> guests);
-  /// Coalesces the events of the largest guests that together have at least half of all.
+  /// Coalesces the events of the guests with the largest backlogs, until at least half of all
+  /// guests' queued event bytes are covered.
   void coalesce_largest(Connection& watcher);
   void coalesce_host_events(Connection& watcher);
   void release_stalled(Backlog& backlog, std::int64_t now_us);
   void expire(const Backlog& backlog, std::int64_t now_us);
   void classify_drops(Backlog& backlog);
-  /// Makes a dom0 client wait if the watcher is a dom0 client that is reading a long queue.
+  /// Throttles `writer`, a dom0 client, if the watcher is a congested dom0 client that is still
+  /// reading.
   void throttle(const Backlog& backlog, Connection& writer);
   /// Ends each wait for which `done` returns true. Its arguments are the watcher and the start of
   /// the wait.
@@ -143,8 +148,8 @@ class Backpressure {
   const std::size_t max_event_bytes_;
   std::int64_t watch_event_us_;
   std::map<ConnectionId, Backlog> backlogs_;
-  /// Maps a watcher, which has a Backlog, and a dom0 client that waits for it, to the start of the
-  /// wait.
+  /// The start time of each wait, keyed by the watcher (which has a Backlog) and the dom0 client
+  /// that is waiting for it.
   std::map<std::pair<ConnectionId, ConnectionId>, std::int64_t> throttled_;
   EventLosses losses_;
   logging::RateLimiter limiter_;

@@ -1,4 +1,4 @@
-// The clocks of the daemon. Tests have one that they set.
+// The daemon's time source. Tests substitute a fake clock.
 #pragma once
 
 #include <cstdint>
@@ -8,13 +8,13 @@ namespace vxs::daemon {
 class Clock {
  public:
   virtual ~Clock() = default;
-  /// µs since 1970: what records carry.
+  /// Microseconds since the Unix epoch. Used for the timestamps of records.
   [[nodiscard]] virtual std::int64_t wall_us() = 0;
-  /// µs since some fixed point; never goes back. Limits and timers use it.
+  /// Microseconds since an arbitrary fixed point; never decreases. Used for rate limits and timers.
   [[nodiscard]] virtual std::int64_t monotonic_us() = 0;
 };
 
-/// The host's clocks.
+/// Reads CLOCK_REALTIME and CLOCK_MONOTONIC.
 class SystemClock final : public Clock {
  public:
   std::int64_t wall_us() override;

@@ -1,5 +1,5 @@
-// One client: who it is, its open transactions, its quotas, and the replies and events that it has
-// not been sent yet. Sockets and rings use the same class.
+// The state of one client: its identity, open transactions, quota account, and unsent replies and
+// events. The same class is used for sockets and rings. Main thread only.
 #pragma once
 
 #include <cassert>
@@ -25,18 +25,18 @@
 
 namespace vxs::daemon {
 
-/// Feature bits of the ring page and of GET_FEATURE (A19).
+/// Feature bits, as used in the ring page and by GET_FEATURE (A19).
 enum Feature : std::uint32_t {
   kFeatureReconnect = 1,
   kFeatureError = 2,
   kFeatureWatchDepth = 4,
   kFeatureDomIdAny = 8,
 };
-/// The first transaction id for a client whose session was lost, in the daemon's nth run. The
-/// client may still use ids of earlier runs, so none of those may be given again. New sessions use
-/// the ids from 1 to 2^30. Each run begins somewhere in the next 2^30, far from other runs because
-/// multiples of the golden ratio are spread evenly. Ids stay below 2^31, because some clients read
-/// them as signed numbers.
+/// Returns the first transaction id for a client whose session was lost. `run` is the daemon's
+/// start count. The client may still use ids from earlier runs, so those must not be reissued. New
+/// sessions use the ids from 1 to 2^30. Each run starts at a point in the following 2^30 ids,
+/// chosen by Fibonacci hashing so that runs are far apart. Ids stay below 2^31, because some
+/// clients parse them as signed integers.
 [[nodiscard]] constexpr TxId first_unused_tx(std::uint64_t run) noexcept {
   return 0x4000'0000U | ((static_cast<std::uint32_t>(run) * 0x9E37'79B9U) >> 2);
 }
@@ -44,43 +44,44 @@ enum Feature : std::uint32_t {
 inline constexpr std::uint32_t kSocketFeatures = 14;
 inline constexpr std::uint32_t kOfferedFeatures = 15;
 
-/// The most unsent output that a client's own requests may cause: Connection::is_backed_up().
+/// The limit, in bytes, on unsent output caused by a client's own requests. See
+/// Connection::is_backed_up().
 inline constexpr std::size_t kMaxUnsent = 256 * 1024;
 
 /// The kinds of path that a request accepts.
 enum class Names : std::uint8_t {
-  kOrdinary,    ///< "@name" is EINVAL
-  kSpecialToo,  ///< WATCH, UNWATCH, GET_PERMS, SET_PERMS (C3)
+  kOrdinary,    ///< "@name" fails with EINVAL
+  kSpecialToo,  ///< also "@name": WATCH, UNWATCH, GET_PERMS, SET_PERMS (C3)
 };
 
 class Connection {
  public:
-  /// The client at the other end.
+  /// The identity of the client.
   struct Peer {
     ConnectionId id = 0;
     transactions::Caller caller;
-    std::int32_t pid = 0;  ///< SO_PEERCRED; 0: not a socket
+    std::int32_t pid = 0;  ///< from SO_PEERCRED; 0 if not a socket
     std::uint32_t uid = 0;
-    std::string command;  ///< the peer's command name, from its first request on; any bytes
+    std::string command;  ///< process name (arbitrary bytes), set at the first request
     std::uint32_t features = kSocketFeatures;
-    bool ring = false;  ///< served by Rings, else by SocketServer
+    bool ring = false;  ///< served by Rings if true, otherwise by SocketServer
   };
 
-  /// How the connection lives. A socket is never frozen.
+  /// The lifecycle of a connection. Only rings can be disabled.
   ///
-  ///   kOpen ──close()──► kClosing ──freeze()──► kFrozen     reopen() leads from each to kOpen
-  ///     └─────────────────freeze()────────────────▲
+  ///   kOpen ──close()──► kClosing ──disable()──► kDisabled    reopen() returns to kOpen
+  ///     └─────────────────disable()────────────────▲
   enum class Phase : std::uint8_t {
     kOpen,
-    kClosing,  ///< the transport sends what is queued, then closes the socket or freezes the ring
-    kFrozen,   ///< a ring that is neither read nor written until it begins anew (A17, A18)
+    kClosing,  ///< the transport flushes the output, then closes the socket or disables the ring
+    kFrozen,   ///< the ring is neither read nor written until it is reset (A17, A18)
   };
-  /// The reason why the newest request has no reply yet. This is no Phase, because a request
-  /// goes on waiting when its connection begins to close. Each wait begins and ends in kNothing.
+  /// Why the current request has no reply yet. This is independent of Phase, because a request
+  /// keeps waiting while its connection is closing. Every transition is from or to kNone.
   enum class Wait : std::uint8_t {
     kNothing,
-    kAdmission,   ///< it is not carried out yet: Admission holds it
-    kCompletion,  ///< it takes several passes: a live update, or the events of a large transaction
+    kAdmission,   ///< held by Admission and not yet executed
+    kCompletion,  ///< spans loop iterations: a live update, or a large transaction's events
   };
 
   explicit Connection(Peer peer) : peer_(std::move(peer)) {}
@@ -90,14 +91,14 @@ class Connection {
   [[nodiscard]] const Peer& peer() const noexcept { return peer_; }
   [[nodiscard]] ConnectionId id() const noexcept { return peer_.id; }
   [[nodiscard]] const transactions::Caller& caller() const noexcept { return peer_.caller; }
-  /// SET_TARGET: the guest this one may act for from now on; kDomIdInvalid: nobody.
+  /// Sets the domain on whose behalf this client may act (SET_TARGET). kDomIdInvalid clears it.
   void set_target(DomId target, Incarnation incarnation) noexcept {
     peer_.caller.target = target;
     peer_.caller.target_incarnation = incarnation;
   }
   [[nodiscard]] bool has_feature(Feature bit) const noexcept { return (peer_.features & bit) != 0; }
-  /// The origin of this connection's next record. The first call reads in /proc what started the
-  /// client, because a client that only reads needs no such look.
+  /// Returns the origin for this connection's next record. The first call looks up in /proc which
+  /// program started the client; this is deferred because read-only clients do not need it.
   [[nodiscard]] store::Origin origin() {
     if (ask_starter_) started_by_ = std::exchange(ask_starter_, nullptr)();
     return store::Origin{.domid = peer_.caller.domid,
@@ -110,16 +111,18 @@ class Connection {
                          .started_by = first_seq_ == 0 ? started_by_ : std::string_view(),
                          .first_seq = first_seq_};
   }
-  /// The journal has a record with this origin now, as number `seq`.
+  /// Call this after a record with this connection's origin() has been appended as `seq`.
   void recorded(Seq seq) noexcept {
     if (first_seq_ == 0 && !started_by_.empty()) first_seq_ = seq;
   }
-  /// The peer's command name, once it is known.
+  /// Sets the client's process name once it is known.
   void set_command(std::string command) { peer_.command = std::move(command); }
-  /// `ask` names the program that started the peer (store::Origin::started_by). origin() calls it.
+  /// Sets the callback that origin() uses to find the program that started the client
+  /// (store::Origin::started_by).
   void set_starter(std::function<std::string()> ask) { ask_starter_ = std::move(ask); }
-  /// A request's path, made canonical (C1..C5): a view into `raw`, or into `scratch` if it is
-  /// relative. `default_limit`: the longest path of a guest without an account. Errors: kInval.
+  /// Canonicalises a request's path (C1..C5). The result is a view into `raw`, or into `scratch` if
+  /// the path is relative. `default_limit` is the maximum path length for a guest without an
+  /// account. Errors: kInval.
   [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
       std::string_view raw, Names names, std::uint32_t default_limit, std::string& scratch) const {
     protocol::PathContext context;
@@ -142,7 +145,8 @@ class Connection {
   [[nodiscard]] bool is_open() const noexcept { return phase_ == Phase::kOpen; }
   [[nodiscard]] bool is_closing() const noexcept { return phase_ == Phase::kClosing; }
   [[nodiscard]] bool is_frozen() const noexcept { return phase_ == Phase::kFrozen; }
-  /// These three change only the Phase. Server::freeze() and reset_ring() do the rest.
+  /// close(), disable() and reopen() change only the Phase. Server::freeze() and reset_ring()
+  /// perform the complete transition.
   void close() noexcept {
     if (is_open()) phase_ = Phase::kClosing;
   }
@@ -155,8 +159,8 @@ class Connection {
     wait_ = what;
   }
 
-  /// True if the next request may be carried out: the reply to the last one may leave, and no quota
-  /// makes the client wait (G5, G6, E13).
+  /// Returns whether the next request may be executed: the previous reply has been released and the
+  /// client is not throttled (G5, G6, E13).
   [[nodiscard]] bool ready() const noexcept {
     return !pending && is_open() && wait_ == Wait::kNothing && !reporting &&
            (account == nullptr || account->blocked() == 0);
@@ -166,64 +170,66 @@ class Connection {
   [[nodiscard]] bool is_backed_up() const noexcept {
     return outbox.unsent() >= kMaxUnsent + outbox.foreign_event_bytes() || throttled_by != 0;
   }
-  /// Whether the guest may reset its ring now (A20). Each reset makes a record, so a guest that has
-  /// used up its share of the journal has to wait.
+  /// Returns whether the guest may reset its ring now (A20). Each reset appends a record, so a
+  /// guest that has exhausted its share of the journal has to wait.
   [[nodiscard]] bool may_reset() const noexcept {
     return account == nullptr || (account->blocked() & kPauseJournal) == 0;
   }
-  /// "dom0 connection 7 (pid 123 xl)", escaped: for logs.
+  /// Returns an escaped description for logs, such as "dom0 connection 7 (pid 123 xl)".
   [[nodiscard]] std::string describe() const;
 
   Outbox outbox;
 
-  // --- owned by the Server and its parts -----------------------------------
-  /// The number of the newest request, counted from 1 for each connection.
+  // --- managed by the Server and its components ----------------------------
+  /// The number of the latest request on this connection, starting at 1.
   std::uint64_t ordinal = 0;
   std::map<TxId, std::unique_ptr<transactions::Branch>> branches;
-  /// Where open transactions are logged for the next process. nullptr: they end with this one.
+  /// Logs open transactions so that they survive a restart. If nullptr, they are not preserved.
   TransactionLog* log = nullptr;
   TxId next_tx = 1;
-  /// False while the domain is being released, and after its death (F6). This is no Phase, because
-  /// it holds in each of them, and a release that fails is taken back.
+  /// False while the domain is being released and after it has been destroyed (F6). This is
+  /// independent of Phase, because it applies in every phase and a failed release is rolled back.
   bool gets_events = true;
   /// The ring could not be attached since the restart. Its events are queued, but the domain cannot
   /// read them yet, and no mapped page proves the domain's identity.
   bool unattached = false;
-  /// The last transaction fired events that are not all queued yet, so the next request waits.
-  /// Unlike a Wait, this goes on when the ring begins anew.
+  /// The last transaction's events have not all been queued yet, so the next request must wait.
+  /// Unlike a Wait, this persists across a ring reset.
   bool reporting = false;
-  /// On the list of connections at which the transport looks at the end of this pass.
+  /// Whether the connection is listed for the transport to service at the end of this loop
+  /// iteration.
   bool dirty = false;
-  /// On the list of connections with output that waits for the journal.
+  /// Whether the connection is listed as having output that is waiting for the journal.
   bool waiting = false;
 
-  /// The record for which the reply to the last request waits. The next request waits for it too.
-  /// 0: none.
+  /// The record that must be durable before the last reply is released and the next request is
+  /// executed, or 0 if there is none.
   Seq pending = 0;
 
-  /// How often Server::prepare() moved the base of the transaction that END names.
+  /// The number of times that Server::prepare() has rebased the transaction that is being
+  /// committed.
   unsigned moves = 0;
-  /// The next request ends a long transaction, in one piece of a millisecond or two.
+  /// The next request commits a large transaction, which takes 1 to 2 ms and cannot be split up.
   bool ends_long = false;
 
   // --- quotas and fairness ---------------------------------------------------
-  /// Counts what a guest uses, against its quotas. nullptr: the client has no quotas (G1).
+  /// The guest's quota account, or nullptr if no quotas apply to the client (G1).
   std::shared_ptr<Account> account;
-  /// The request that waits, during Wait::kAdmission.
+  /// The request that is held during Wait::kAdmission.
   struct Held {
     protocol::Header header;
     std::string payload;
-    std::int64_t until_us = 0;       ///< it waits no longer than this
-    bool start = false;              ///< TRANSACTION_START: waits for Admission::hold_starts(false)
-    std::uint64_t record_bytes = 0;  ///< not 0: waits until the journal has room for them
+    std::int64_t until_us = 0;  ///< monotonic deadline of the wait
+    bool start = false;         ///< TRANSACTION_START, held until Admission::hold_starts(false)
+    std::uint64_t record_bytes = 0;  ///< if non-zero, the journal space that the request needs
   };
   Held held{};
-  /// Guests only: the paths that its large transactions changed recently (Backpressure).
+  /// Guests only: the number of paths recently changed by large transactions (see Backpressure).
   RecentSum bulk_changes;
   /// dom0 clients only: the number of congested watchers that the next request waits for.
   unsigned throttled_by = 0;
-  /// Privileged clients only: how many transactions in a row failed with EAGAIN, and what the last
-  /// of them had read.
+  /// Privileged clients only: the number of consecutive transactions that failed with EAGAIN, and
+  /// the read set of the last one.
   unsigned losses = 0;
   std::shared_ptr<const ReadSet> read_set;
 
@@ -233,7 +239,7 @@ class Connection {
   Peer peer_;
   std::function<std::string()> ask_starter_;
   std::string started_by_;
-  Seq first_seq_ = 0;  ///< the record that has started_by_; 0: none yet
+  Seq first_seq_ = 0;  ///< the record that contains started_by_; 0 if none yet
 };
 
 }  // namespace vxs::daemon

@@ -1,4 +1,5 @@
-// The commands of CONTROL, for dom0's administrator (conformance H1, H2).
+// Dispatches CONTROL commands, the administrative interface for dom0 (conformance H1, H2). Main
+// thread only.
 #pragma once
 
 #include <functional>
@@ -19,21 +20,21 @@ namespace vxs::daemon {
 class Connection;
 class Server;
 
-/// The outcome of a command: the reply's text (a NUL is added when sent) or an error.
+/// The result of a command: the reply text (a NUL is appended when it is sent) or an error.
 using ControlResult = tl::expected<std::string, protocol::Error>;
 
 /// A command's arguments, without the command's name.
 using ControlArgs = std::span<const std::string_view>;
 
-/// The table of commands. The Server's own are there from the start; the process adds those that
-/// need files (log, logfile, memreport, vxs-status' history lines).
+/// The command table. The constructor registers the Server's commands. The application adds those
+/// that need file access (log, logfile, memreport, and the history lines of vxs-status).
 class Control {
  public:
   struct Command {
-    std::string parameters;  ///< for `help`, e.g. "[on|off|+<switch>|-<switch>]"
+    std::string parameters;  ///< shown by `help`, e.g. "[on|off|+<switch>|-<switch>]"
     std::function<ControlResult(ControlArgs)> run;
-    /// In place of `run`, for a command that needs to know the requester or is answered later.
-    /// Returns nothing if it is answered later; the connection's next request waits.
+    /// Used instead of `run` by commands that need the requesting connection or defer their reply.
+    /// Returns nullopt if the reply is deferred; the connection's next request then waits.
     std::function<std::optional<ControlResult>(Connection&, const protocol::Header&, ControlArgs)>
         run_for{};
   };
@@ -42,13 +43,13 @@ class Control {
 
   void add(std::string name, Command command);
 
-  /// Runs a CONTROL payload. Returns nothing if the requester is answered later. Errors:
-  /// kInval for an unknown command or wrong arguments (H1).
+  /// Executes a CONTROL request. Returns nullopt if the reply is deferred. Errors: kInval for an
+  /// unknown command or invalid arguments (H1).
   [[nodiscard]] std::optional<ControlResult> run(Connection& requester,
                                                  const protocol::Header& header,
                                                  std::string_view payload) const;
 
-  /// Adds lines "key: value" to `vxs-status`.
+  /// Registers a callback that appends "key: value" lines to the `vxs-status` reply.
   void add_status(std::function<void(std::string&)> lines);
 
  private:

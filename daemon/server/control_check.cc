@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::size_t kMaxFindings = 20;
 
-/// What the accounts say of each guest's connection against what it has.
+/// Compares each guest's account with the watches, transactions and output of its connection.
 void check_connections(Server& server, const std::function<void(std::string)>& find) {
   for (const auto& [id, connection] : server.connections()) {
     if (!connection->account) continue;
@@ -31,8 +31,8 @@ void check_connections(Server& server, const std::function<void(std::string)>& f
         account.level(config::Quota::kWatches).now != watches.size() ||
         account.level(config::Quota::kTransactions).now != connection->branches.size()) {
       find(fmt::format(
-          "domain {}: {} watches of {} bytes, {} transactions of {} and a queue of {} are "
-          "accounted, it has {} of {}, {} of {} and {}",
+          "domain {}: accounting mismatch: recorded watches {} ({} bytes), transactions {} "
+          "({} bytes), queue {} bytes; actual {} ({} bytes), {} ({} bytes), {} bytes",
           account.owner().domid, account.level(config::Quota::kWatches).now,
           account.memory().watches, account.level(config::Quota::kTransactions).now,
           account.memory().transactions, account.memory().queue, watches.size(), memory.watches,
@@ -64,20 +64,21 @@ ControlResult check_store(Server& server) {
       }
     }
     if (children != node.child_count() || names != node.child_names_bytes()) {
-      find(fmt::format("{}: counts {} children of {} bytes, has {} of {}", protocol::escaped(path),
-                       node.child_count(), node.child_names_bytes(), children, names));
+      find(fmt::format("{}: child count mismatch: recorded {} ({} bytes), actual {} ({} bytes)",
+                       protocol::escaped(path), node.child_count(), node.child_names_bytes(),
+                       children, names));
     }
     if (!node.perms() || node.perms()->entries().empty()) {
-      find(fmt::format("{}: has no permissions", protocol::escaped(path)));
+      find(fmt::format("{}: permission list is empty", protocol::escaped(path)));
     }
     if (node.generation() > newest) {
-      find(fmt::format("{}: generation {} is above the newest commit {}", protocol::escaped(path),
-                       node.generation(), newest));
+      find(fmt::format("{}: generation {} is greater than the latest sequence number {}",
+                       protocol::escaped(path), node.generation(), newest));
     }
     return true;
   });
   if (nodes != tree.node_count()) {
-    find(fmt::format("the tree counts {} nodes and has {}", tree.node_count(), nodes));
+    find(fmt::format("node count mismatch: recorded {}, actual {}", tree.node_count(), nodes));
   }
   for (auto& finding : server.accounts().check(tree)) find(std::move(finding));
   check_connections(server, find);

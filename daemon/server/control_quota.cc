@@ -10,7 +10,7 @@ namespace {
 
 using protocol::Error;
 
-/// The name as CONTROL has it: soft ones have a command of their own and no prefix there.
+/// Returns the quota's name in CONTROL, where soft quotas have a separate command and no prefix.
 std::string_view plain_name(const config::QuotaInfo& info) {
   constexpr std::string_view kSoft = "soft-";
   return info.name.starts_with(kSoft) ? info.name.substr(kSoft.size()) : info.name;
@@ -39,7 +39,7 @@ ControlResult set(Server& server, ControlArgs args, bool soft) {
   return "OK";
 }
 
-/// What the domain has now of each resource, and in parentheses the most it had.
+/// Lists the domain's current usage of each resource, with the peak in parentheses.
 ControlResult of_domain(Server& server, std::string_view text) {
   const auto domid = protocol::parse_domid(text, protocol::EmptyDomId::kReject);
   if (!domid) return tl::unexpected(domid.error());

@@ -1,4 +1,4 @@
-// CONTROL quota and quota-soft (conformance H2).
+// The CONTROL commands quota, quota-soft (conformance H2) and vxs-quota.
 #pragma once
 
 #include <vector>
@@ -10,19 +10,25 @@ namespace vxs::daemon {
 
 class Accounts;
 
-/// Domains that a limit refused something, the latest first. A guest at its limit `outstanding`
-/// only waits for a moment, and is not among them.
+/// Returns the domains that have exceeded a hard quota, most recent first. The `outstanding` quota
+/// is ignored, because reaching it only throttles the guest briefly.
 [[nodiscard]] std::vector<DomId> stopped_by_quota(const Accounts& accounts);
 
-/// For `vxs quota`: what domains use of each resource, where their limits are, how often one
-/// stopped them and when last. "[<domid>]": from this domid on, as many as fit a reply; "more
-/// <domid>" says where to go on. Lines "key value…". Errors: kInval.
+/// Implements "vxs-quota [<domid>]" for `vxs quota`. For each domain and resource it reports the
+/// usage, the limit, how often the quota was exceeded and when it was last exceeded, in lines of
+/// the form "key value…". The reply starts at <domid> and holds as many domains as fit. A final
+/// "more <domid>" line gives the argument for the next request. Errors: kInval.
 [[nodiscard]] ControlResult control_vxs_quota(Server& server, ControlArgs args);
 
-/// No argument: the global values; "set <name> <n>" (n at least 1); "<domid>": a domain's values
-/// and the highest it had (kNoent if unknown); "max [-r]": the highest values seen. Errors: kInval,
-/// kNoent.
+/// Implements "quota":
+/// - without arguments, lists the global limits;
+/// - "set <name> <n>" sets a global limit, where n is at least 1;
+/// - "<domid>" lists a domain's current and peak usage;
+/// - "max [-r]" lists the peak usage of any guest, and with -r resets it.
+///
+/// Errors: kInval; kNoent if the domain does not exist.
 [[nodiscard]] ControlResult control_quota(Server& server, ControlArgs args);
+/// Implements "quota-soft", which lists or sets the global soft limits. Errors: kInval.
 [[nodiscard]] ControlResult control_quota_soft(Server& server, ControlArgs args);
 
 }  // namespace vxs::daemon

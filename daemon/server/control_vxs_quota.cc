@@ -14,6 +14,7 @@ namespace {
 
 using protocol::Error;
 
+// The longest possible trailer lines, for which each reply reserves space.
 constexpr std::string_view kMoreRoom = "more 65535\n";
 constexpr std::string_view kOmittedRoom = "omitted 18446744073709551615\n";
 
@@ -43,9 +44,9 @@ std::string describe(const Account& account) {
   return text;
 }
 
-/// All lives of one domid, and `at` behind them: a page begins with a domid, so none may be cut.
-/// The one that has the ring comes first, then those that left nodes behind, the latest first; what
-/// does not fit a page of its own is only counted.
+/// Describes all instances of the domid at `it` and advances `it` past them. Pages are addressed by
+/// domid, so one domid cannot span two pages. The instance that has a ring comes first, followed by
+/// those with orphaned nodes, newest first. Instances that do not fit in one page are only counted.
 std::string describe_lives(const Accounts::Map& accounts, Accounts::Map::const_iterator& at) {
   const DomId domid = at->first.domid;
   std::vector<const Account*> lives;

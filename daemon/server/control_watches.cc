@@ -14,8 +14,8 @@ using protocol::Error;
 
 constexpr std::uint32_t kMostWatches = 4'000'000'000;
 constexpr std::string_view kRoomForMore = "more 4000000000\n";
-/// So much of a path and a token fits a reply. Nobody can watch a longer path here, but a watch may
-/// come from a daemon that allowed it.
+/// Paths and tokens are truncated to these lengths so that a line fits in a reply. This daemon
+/// rejects longer paths, but a watch may have been inherited from a daemon that accepted them.
 constexpr std::size_t kPathBytes = protocol::kPrivilegedPathLimit;
 constexpr std::size_t kTokenBytes = 64;
 

@@ -1,15 +1,17 @@
-// CONTROL vxs-watches.
+// CONTROL vxs-watches: lists the watches that affect a path.
 #pragma once
 
 #include "daemon/server/control.hh"
 
 namespace vxs::daemon {
 
-/// For `vxs watches`. "<path> [<number>]" lists the watches of a path, from the watch with this
-/// number on, as many as fit a reply; "more <number>" says where to go on. Each watch is a line
-/// with escaped fields, separated by tabs: connection, domid, pid (0: a ring), events sent, merged
-/// and dropped of that connection, events that it has not read, "here" or "below", path, token,
-/// command, events coalesced. Errors: kInval.
+/// Implements "vxs-watches <path> [<number>]" for `vxs watches`. The reply starts at the watch with
+/// index <number> and holds as many watches as fit. A final "more <number>" line gives the argument
+/// for the next request.
+///
+/// Each watch is one line of escaped, tab-separated fields: connection id, domid, pid (0 for a
+/// ring), the connection's counts of sent, merged, dropped and unread events, "here" or "below",
+/// path, token, process name, and the count of coalesced events. Errors: kInval.
 [[nodiscard]] ControlResult control_vxs_watches(Server& server, ControlArgs args);
 
 }  // namespace vxs::daemon

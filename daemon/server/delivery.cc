@@ -12,7 +12,7 @@ using protocol::MessageType;
 
 namespace {
 
-/// G6: replies up to this size are never refused: OK and all errors.
+/// Replies up to this size, which covers OK and all errors, are exempt from the memory quota (G6).
 constexpr std::size_t kSmallReply = 16;
 constexpr std::string_view kNoMemory{"ENOMEM\0", 7};
 
@@ -76,7 +76,7 @@ void Delivery::send_reply(Connection& connection, const Header& request, const R
                                  payload, required, requester_ == &connection ? cause_ : Cause{});
   mark_waiting(connection, required);
   mark_dirty(connection);
-  // A socket client can connect again. A kernel cannot, so its ring waits for memory instead.
+  // A socket client can reconnect. A kernel cannot, so its ring waits for memory instead.
   const bool reply_lost = connection.outbox.has_deferred_reply() && !connection.peer().ring;
   if (reply_lost || connection.outbox.overflowed()) overflow(connection);
 }
@@ -95,7 +95,7 @@ void Delivery::overflow(Connection& connection) {
   connection.close();
 }
 
-// --- output that waits for the journal, and output that may leave --------------
+// --- held and released output --------------------------------------------------
 
 void Delivery::mark_waiting(Connection& connection, Seq required) {
   if (connection.waiting || required == 0) return;

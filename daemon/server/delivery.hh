@@ -1,8 +1,8 @@
-// Puts replies and watch events into outboxes, lets them leave when their records are safe, and
-// tells the transport which connections have something to send. Backpressure handles the
-// clients that do not keep up with their events.
+// Queues replies and watch events in the connections' outboxes, releases them once their records
+// are durable, and reports to the transport which connections have output. Clients that do not keep
+// up with their events are handled by Backpressure.
 //
-// It changes neither the state nor the journal. Only the main thread uses it.
+// This class modifies neither the store nor the journal. Main thread only.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +23,7 @@ namespace vxs::daemon {
 
 class Delivery {
  public:
-  /// All references must outlive this object. The last two are those of ServerOptions.
+  /// All references must outlive this object. See ServerOptions for the last two parameters.
   Delivery(const Watches::Connections& connections, Watches& watches, const Domains& domains,
            const transactions::Head& head, const RecordLog& log, Clock& clock, Observer& observer,
            std::size_t max_event_bytes, std::int64_t watch_event_us);
@@ -36,14 +36,14 @@ class Delivery {
   [[nodiscard]] const Connection* causer() const noexcept { return cause_ ? requester_ : nullptr; }
 
   // --- replies ---------------------------------------------------------------
-  /// Queues the reply to a request. If the reply waits for the journal, the connection's next
+  /// Queues the reply to a request. If the reply is held for the journal, the connection's next
   /// request waits too (Connection::pending).
   void answer(const Request& request, const Reply& reply);
-  /// Only queues the reply.
+  /// Queues a reply without delaying the connection's next request.
   void send_reply(Connection& connection, const protocol::Header& request, const Reply& reply);
-  /// Ends Connection::Wait::kCompletion, and answers the request.
+  /// Ends Connection::Wait::kCompletion and queues the deferred reply.
   void complete(Connection& connection, const protocol::Header& request, const Reply& reply);
-  /// Whether the reply to DIRECTORY may be longer than a message, on sockets only (B0.6).
+  /// Sets whether DIRECTORY replies on sockets may exceed the maximum payload size (B0.6).
   void set_long_directories(bool allowed) noexcept { long_directories_ = allowed; }
   [[nodiscard]] bool sends_long_directories(const Connection& connection) const noexcept {
     return long_directories_ && !connection.peer().ring;
@@ -56,26 +56,30 @@ class Delivery {
                   Seq required, EventSource source = kHostSource);
   /// The source of the events that a commit with this origin fires.
   [[nodiscard]] EventSource source_of(const store::Origin& origin) const noexcept;
-  /// Call it before `changes` are applied to the head: notes the paths for fire(). `branch`: their
-  /// transaction, or nullptr. Returns the present tree if fire() needs it.
+  /// Collects the paths for which fire() will queue events. Call it before `changes` are applied to
+  /// the head. `branch` is their transaction, or nullptr. Returns the current tree if fire() will
+  /// need it.
   [[nodiscard]] std::optional<store::Tree> find_events(std::span<const store::Change> changes,
                                                        const transactions::Branch* branch);
-  /// Queues the events of find_events(), after `commit` was applied. Of a guest's transaction it
-  /// queues only as many as one pass may take: ask left_events() then.
+  /// Queues the events from collect_events() after `commit` has been applied. For a guest's
+  /// transaction, the number of events per loop iteration is limited, so the caller must then check
+  /// needs_deferral().
   void fire(const store::CommitRecord& commit, const std::optional<store::Tree>& before,
             bool of_transaction);
-  /// The last fire() left events for later passes: call report_later().
+  /// Returns whether the last fire() left events unqueued. If so, the caller must call
+  /// defer_events().
   [[nodiscard]] bool left_events() const noexcept {
     return !unreported_.empty() && !unreported_.back().branch;
   }
-  /// Keeps the branch, which owns the events' paths, and answers END after the last event.
+  /// Defers the remaining events to later loop iterations. Takes ownership of `branch`, which owns
+  /// the events' paths. The reply to TRANSACTION_END is queued after the last event.
   void report_later(Connection& connection, const protocol::Header& end,
                     std::unique_ptr<transactions::Branch> branch);
   [[nodiscard]] bool has_unreported() const noexcept { return !unreported_.empty(); }
-  /// Queues the next portion of events. REQUIRES has_unreported().
+  /// Queues the next batch of deferred events. REQUIRES: has_deferred_events().
   void report_more();
-  /// Queues all portions. Call it before a checkpoint of the newest state is written, because the
-  /// next process does not fire the events of records that a checkpoint covers.
+  /// Queues all deferred events. Call it before writing a checkpoint of the current state, because
+  /// the next process does not fire events for records that a checkpoint covers.
   void finish_events() {
     while (has_unreported()) report_more();
   }
@@ -83,52 +87,54 @@ class Delivery {
   [[nodiscard]] std::uint64_t events() const noexcept { return events_; }
   [[nodiscard]] Backpressure& backpressure() noexcept { return backpressure_; }
 
-  // --- the end of a pass -----------------------------------------------------
-  /// Lets the output leave that waited for records up to RecordLog::released().
+  // --- end of a loop iteration -----------------------------------------------
+  /// Releases the output that was held for records up to RecordLog::released().
   void release();
-  /// The newest Seq up to which all records are safe and all their events are queued.
+  /// The highest sequence number up to which all records are durable and all their events are
+  /// queued.
   [[nodiscard]] Seq delivered_seq() const noexcept;
-  /// Replaces the contents of `out` with the sockets that got output, were released or began to
-  /// close since the last call. Pointers are valid until the connection is removed.
+  /// Replaces the contents of `out` with the socket connections that have new or newly released
+  /// output, or have started closing, since the last call. Each pointer is valid until its
+  /// connection is removed.
   void take_dirty(std::vector<Connection*>& out);
-  /// The same for rings, with those that were frozen or reset.
+  /// Like take_dirty(), but for rings. Also includes rings that were disabled or reset.
   void take_dirty_rings(std::vector<Connection*>& out);
 
-  /// Drops all output of a ring that is frozen or reset.
+  /// Discards all output of a ring that is being disabled or reset.
   void drop_output(Connection& connection);
-  /// Call it before a connection is destroyed.
+  /// Must be called before a connection is destroyed.
   void forget(Connection& connection);
 
  private:
-  /// The watch events of a guest's transaction that are not queued yet, because one pass queues a
-  /// limited number.
+  /// The remaining watch events of a guest's transaction that fired more events than one loop
+  /// iteration may queue.
   struct Unreported {
     Seq seq;
     EventSource source;
     std::vector<transactions::Fired> fired;
     store::Tree before;
     store::Tree after;
-    std::size_t reported = 0;                        ///< so many of `fired` are done
+    std::size_t reported = 0;                        ///< entries of `fired` already processed
     std::unique_ptr<transactions::Branch> branch{};  ///< owns the paths in `fired`
-    ConnectionId connection = 0;                     ///< waits for the reply to END
-    std::uint64_t ordinal = 0;                       ///< of the END request
-    protocol::Header end{};                          ///< of the END request
+    ConnectionId connection = 0;                     ///< awaits the TRANSACTION_END reply
+    std::uint64_t ordinal = 0;                       ///< of the TRANSACTION_END request
+    protocol::Header end{};                          ///< of the TRANSACTION_END request
     Cause cause{};
     bool floods = false;  ///< Backpressure::is_sustained_flood()
   };
-  /// The events of record `seq` are all queued, but possibly behind output that waits for record
-  /// `behind`. Until then they would not survive a crash.
+  /// All events of record `seq` are queued, but some may follow output that is held for record
+  /// `behind`. They would not survive a crash until that record is durable.
   struct Gated {
     Seq seq;
     Seq behind;
   };
 
-  /// The transport looks at the connection at the end of the pass (take_dirty()).
+  /// Lists the connection for the next take_dirty() or take_dirty_rings().
   void mark_dirty(Connection& connection);
-  /// Ends a connection for whose output there is no memory.
+  /// Closes a connection whose output cannot be stored for lack of memory.
   void overflow(Connection& connection);
   [[nodiscard]] std::vector<Connection*>& dirty_list(const Connection& connection) noexcept;
-  /// Notes that the connection's output may depend on `required`.
+  /// Records that the connection has output that may be held for record `required`.
   void mark_waiting(Connection& connection, Seq required);
 
   const Watches::Connections& connections_;
@@ -140,10 +146,10 @@ class Delivery {
   Observer& observer_;
   Backpressure backpressure_;
   bool long_directories_ = false;
-  std::vector<Connection*> dirty_;          ///< sockets with something to send
-  std::vector<Connection*> dirty_rings_;    ///< rings with something to send
-  std::vector<Connection*> waiting_;        ///< Connection::waiting
-  std::vector<transactions::Fired> fired_;  ///< from find_events() to fire()
+  std::vector<Connection*> dirty_;          ///< sockets with output to send
+  std::vector<Connection*> dirty_rings_;    ///< rings with output to send
+  std::vector<Connection*> waiting_;        ///< connections with Connection::waiting set
+  std::vector<transactions::Fired> fired_;  ///< passed from collect_events() to fire()
   std::deque<Unreported> unreported_;
   std::deque<Gated> gated_;
   Connection* requester_ = nullptr;  ///< the client whose request is being executed

@@ -1,4 +1,4 @@
-// Queues the watch events of commits.
+// The part of Delivery that queues watch events.
 #include <algorithm>
 #include <cassert>
 #include <map>
@@ -13,7 +13,7 @@ namespace vxs::daemon {
 using protocol::Header;
 namespace {
 
-/// Events that a guest's transaction fires in one pass of the loop: a tenth of a millisecond.
+/// The number of events that a guest's transaction may queue per loop iteration (about 0.1 ms).
 constexpr std::size_t kEventsAtOnce = 100;
 
 }  // namespace
@@ -48,7 +48,7 @@ EventSource Delivery::source_of(const store::Origin& origin) const noexcept {
   return domains_.served_always(origin.domid) ? kHostSource : origin.connection;
 }
 
-// --- events of commits -----------------------------------------------------------
+// --- events fired by commits -----------------------------------------------------
 
 std::optional<store::Tree> Delivery::find_events(std::span<const store::Change> changes,
                                                  const transactions::Branch* branch) {
@@ -58,7 +58,8 @@ std::optional<store::Tree> Delivery::find_events(std::span<const store::Change> 
   } else {
     transactions::fired_by_transaction(head_.tree(), changes, branch->log(), fired_);
   }
-  // Only a removal needs the old tree. Without a copy of it, nodes are changed in place.
+  // Only removals need the old tree. Avoid copying it otherwise, so that nodes can be modified in
+  // place.
   const bool removes =
       std::any_of(fired_.begin(), fired_.end(), [](const auto& one) { return one.removed; });
   if (!removes) return std::nullopt;
@@ -73,7 +74,7 @@ void Delivery::fire(const store::CommitRecord& commit, const std::optional<store
   const auto emit = [&](Connection& watcher, const store::Watch& watch, std::string_view path) {
     send_event(watcher, watch, path, commit.seq, source);
   };
-  // The commit of so many changes has taken this pass's portion already.
+  // Committing this many changes has already used up the time for this loop iteration.
   const std::size_t first = fired_.size() > kEventsAtOnce ? 0 : kEventsAtOnce;
   const std::size_t most = of_transaction && cause_ ? first : ~std::size_t{0};
   const std::size_t reported = watches_.fire(fired_, old, head_.tree(), emit, most);
@@ -118,7 +119,7 @@ void Delivery::report_more() {
   if (rest.reported == rest.fired.size()) {
     if (log_.awaited() != 0) gated_.push_back({.seq = rest.seq, .behind = log_.awaited()});
     if (connection != nullptr) connection->reporting = false;
-    // The ring may have begun anew meanwhile.
+    // The ring may have been reset in the meantime.
     if (connection != nullptr && connection->waits_for() == Connection::Wait::kCompletion &&
         connection->ordinal == rest.ordinal) {
       Reply reply = reply_data();
@@ -127,7 +128,7 @@ void Delivery::report_more() {
     }
     if (connection != nullptr) mark_dirty(*connection);
   } else {
-    unreported_.push_back(std::move(rest));  // the others' turn
+    unreported_.push_back(std::move(rest));  // round-robin among transactions
   }
   unreported_.pop_front();
   end_request();

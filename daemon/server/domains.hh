@@ -1,5 +1,6 @@
-// The state beside the tree: which domains there are, what each connection watches, quotas. Only
-// apply() changes it, with the function that replay uses (store/system_state.hh).
+// The persistent state other than the tree: domains, each connection's watches, and quotas. It is
+// modified only by apply(), which shares its implementation with journal replay
+// (store/system_state.hh).
 #pragma once
 
 #include <optional>
@@ -14,28 +15,29 @@
 
 namespace vxs::daemon {
 
-/// One life of a domid, introduced or not (conformance F1). Its incarnation is 0 for a permanent
-/// domain and without Xen.
+/// One domain instance, whether or not it has been introduced (conformance F1). The incarnation is
+/// 0 for permanent domains and when running without Xen.
 using Domain = store::SystemState::DomainState;
 
-/// One thread.
+/// Not thread-safe.
 class Domains {
  public:
-  /// `configured`: the quotas of the configuration. `control_domid`: the privileged domain (A4).
+  /// `configured` holds the quotas from the configuration. `control_domid` is the privileged domain
+  /// (A4).
   Domains(DomId store_domid, config::QuotaSettings configured, DomId control_domid = 0)
       : store_domid_(store_domid), control_domid_(control_domid), configured_(configured) {}
 
-  /// The domain the daemon runs in: sockets act as it.
+  /// The domain in which the daemon runs. Socket clients act as this domain.
   [[nodiscard]] DomId store_domid() const noexcept { return store_domid_; }
   [[nodiscard]] DomId control_domid() const noexcept { return control_domid_; }
-  /// A4: do sockets have the control domain's rights?
+  /// Returns whether socket clients have the privileges of the control domain (A4).
   [[nodiscard]] bool sockets_privileged() const noexcept { return store_domid_ == control_domid_; }
-  /// True for a domain whose ring is served from the start, because no toolstack runs yet that
-  /// could introduce it (A24, A25).
+  /// Returns whether the domain's ring is served from start-up, when no toolstack is running yet to
+  /// introduce it (A24, A25).
   [[nodiscard]] bool served_always(DomId domid) const noexcept {
     return domid == store_domid_ || domid == control_domid_;
   }
-  /// Domains that never go (F12).
+  /// Returns whether the domain can never be released or removed (F12).
   [[nodiscard]] bool permanent(DomId domid) const noexcept {
     return domid == 0 || served_always(domid);
   }
@@ -44,32 +46,34 @@ class Domains {
     return domid == store_domid_ || (domain != nullptr && domain->introduced);
   }
 
-  /// At start: the state that was recovered.
+  /// Installs the recovered state at start-up.
   void begin_with(store::SystemState state);
-  /// REQUIRES: the change fits the state.
+  /// REQUIRES: `change` is valid for the current state.
   void apply(const store::StateChange& change);
-  /// A copy of it costs some pointers for each domain and connection.
+  /// Copying the state costs a few pointers per domain and connection.
   [[nodiscard]] const store::SystemState& state() const noexcept { return state_; }
 
-  /// nullptr if this domid is not known. Valid until the domain goes.
+  /// Returns nullptr if the domid is unknown. The pointer is valid until the domain is removed.
   [[nodiscard]] const Domain* find(DomId domid) const noexcept;
-  /// The domids of all, for a loop in which domains go.
+  /// Returns a copy of all domids, for loops that remove domains.
   [[nodiscard]] std::vector<DomId> ids() const;
-  /// The domains whose target `domid` is, known or not. A death costs no look at all others.
+  /// Returns the domains that have `domid` as their target, even if `domid` is unknown. Uses an
+  /// index, so removing a domain does not require a scan of all the others.
   [[nodiscard]] std::vector<DomId> stubs_of(DomId domid) const;
 
-  /// The watches of a connection; an empty state if it has none. Valid until the next change.
+  /// Returns a connection's watches, or an empty state if it has none. The reference is valid until
+  /// the next change.
   [[nodiscard]] const store::SystemState::ConnectionState& session(ConnectionId id) const noexcept;
-  /// Its watches in order of registration.
+  /// Returns a connection's watches in order of registration.
   [[nodiscard]] std::vector<const store::Watch*> watches_in_order(ConnectionId id) const;
-  /// The connection that loses all its watches by `change`.
+  /// Returns the connection whose watches would all be removed by `change`, if any.
   [[nodiscard]] std::optional<ConnectionId> session_ended_by(
       const store::StateChange& change) const noexcept;
 
   [[nodiscard]] const config::QuotaSettings& configured() const noexcept { return configured_; }
-  /// Sets a quota's configured value, which applies to domains that have none of their own.
+  /// Sets a quota's configured value, which applies to domains that do not override it.
   void configure(config::Quota quota, std::uint32_t value) noexcept { configured_[quota] = value; }
-  /// The global values. They seed domains made later only (B22).
+  /// The global quotas. A change affects only domains that are created afterwards (B22).
   [[nodiscard]] config::QuotaSettings globals() const { return with(state_.global_quotas); }
   [[nodiscard]] config::QuotaSettings quotas_of(const Domain& domain) const {
     return with(domain.quotas);
@@ -84,7 +88,7 @@ class Domains {
   config::QuotaSettings configured_;
   store::SystemState state_;
   const store::SystemState::ConnectionState no_session_;
-  std::set<std::pair<DomId, DomId>> targets_;  ///< target and stub, of all that have one
+  std::set<std::pair<DomId, DomId>> targets_;  ///< (target, stub domain) pairs
 };
 
 }  // namespace vxs::daemon

@@ -1,10 +1,11 @@
-// Protects privileged transactions from guests that write what they read (docs/architecture.md,
-// "Quotas and fairness", XSA-206).
+// Protects privileged transactions from being starved by conflicting guest writes
+// (docs/architecture.md, "Quotas and fairness"; XSA-206).
 //
-// After a client's third lost transaction in a row, its next one is guarded from its start for 50
-// ms. Meanwhile guests' writes to what the lost one read wait, each for at most 50 ms. Only
-// privileged clients are guarded, so that no guest gains by losing; and for the last move of its
-// base a guest's transaction (Server::prepare()), because others could make it move for ever.
+// After three consecutive conflicts, a client's next transaction is guarded for its first 50 ms.
+// During that time, guest writes to nodes that the failed transaction read are delayed, by at most
+// 50 ms each. Only privileged clients get this protection, so that a guest cannot gain priority by
+// provoking conflicts. As an exception, a guest's transaction is guarded during its final rebase
+// (Server::prepare()), because other guests could otherwise force it to rebase indefinitely.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +19,8 @@
 
 namespace vxs::daemon {
 
-/// One thread. The caller gives the time.
+/// The set of guarded transactions. Not thread-safe. All times are monotonic and supplied by the
+/// caller.
 class Guards {
  public:
   static constexpr unsigned kLosses = 3;
@@ -26,12 +28,12 @@ class Guards {
 
   void begin(ConnectionId connection, TxId transaction, std::shared_ptr<const ReadSet> read_set,
              std::int64_t now_us);
-  /// Harmless for a transaction that is not guarded.
+  /// Does nothing if the transaction is not guarded.
   void end(ConnectionId connection, TxId transaction);
 
   [[nodiscard]] bool empty() const noexcept { return guards_.empty(); }
-  /// Until when a write of `writer`, a guest, to `path` has to wait: for transactions of others.
-  /// Nothing: it need not wait.
+  /// Returns the time until which guest `writer` must delay a write to `path`, or nullopt if it can
+  /// proceed. The writer's own transactions are ignored.
   [[nodiscard]] std::optional<std::int64_t> wait_for(ConnectionId writer, std::string_view path,
                                                      std::int64_t now_us);
 

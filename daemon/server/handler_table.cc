@@ -32,7 +32,7 @@ constinit const std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers = 
   set(MessageType::kSetTarget, {.handler = handle_set_target, .privileged = true});
   set(MessageType::kResetWatches, {.handler = handle_reset_watches});
   set(MessageType::kDirectoryPart, {.parser = parse_directory_part});
-  // Unprivileged callers may ask for their own features (B19): the handler looks.
+  // Unprivileged callers may query their own features (B19), so the handler checks the privilege.
   set(MessageType::kGetFeature, {.handler = handle_get_feature});
   set(MessageType::kSetFeature, {.handler = handle_set_feature, .privileged = true});
   set(MessageType::kGetQuota, {.handler = handle_get_quota, .privileged = true});

@@ -1,4 +1,5 @@
-// The parsers and handlers of all message types, a file per family. kHandlers is their table.
+// The parsers and handlers for all message types, with one source file per group. Requests are
+// dispatched to them through kHandlers (handler_table.cc).
 #pragma once
 
 #include "daemon/server/request.hh"

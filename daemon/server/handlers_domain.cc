@@ -17,7 +17,8 @@ tl::expected<DomId, Error> one_domid(const Request& request, EmptyDomId empty) {
   return protocol::parse_domid(*argument, empty);
 }
 
-/// B15: the argument, then domains that are never released, then who is introduced.
+/// Parses the domid of RELEASE or RESUME. B15 specifies the order of the checks: the argument is
+/// valid, the domain is not permanent, and it has been introduced.
 tl::expected<DomId, Error> introduced_guest(Server& server, const Request& request) {
   const auto domid = one_domid(request, EmptyDomId::kReject);
   if (!domid) return domid;
@@ -27,15 +28,16 @@ tl::expected<DomId, Error> introduced_guest(Server& server, const Request& reque
   return domid;
 }
 
-/// The answer to a request that changes the state beside the tree: it waits for what it recorded,
-/// also where that was only a part.
+/// Builds the reply to a request that modifies domains or quotas. The reply is held until the
+/// request's records are durable, even if the request failed partway.
 Reply changed(const tl::expected<void, Error>& done) {
   Reply reply = done ? reply_data() : reply_error(done.error());
   reply.from_head = true;
   return reply;
 }
 
-/// The answer to a question about that state.
+/// Marks a reply that depends on domain or quota state, so that it is held until that state is
+/// durable.
 Reply told(Reply reply) {
   reply.from_head = true;
   return reply;
@@ -60,7 +62,7 @@ Reply handle_introduce(Server& server, const Request& request) {
   if (strings.count < 3) return reply_error(Error::kInval);
   const auto domid = protocol::parse_domid(strings.at[0], EmptyDomId::kReject);
   if (!domid) return reply_error(domid.error());
-  // Both are read leniently; the frame's number is only kept (A22).
+  // Both numbers are parsed leniently. The frame number is stored but not used (A22).
   const std::int64_t gfn = protocol::parse_lenient(strings.at[1]);
   const std::int64_t port = protocol::parse_lenient(strings.at[2]);
   if (port <= 0 || port > std::numeric_limits<Port>::max()) return reply_error(Error::kInval);
@@ -177,7 +179,7 @@ Reply handle_set_quota(Server& server, const Request& request) {
 Reply handle_control(Server& server, const Request& request) {
   const Seq before = server.journal().last_seq();
   auto later = server.control().run(request.connection, request.header, request.payload);
-  if (!later) return Reply{.data = {}, .sent = true};  // answered later
+  if (!later) return Reply{.data = {}, .sent = true};  // the reply is deferred
   auto& result = *later;
   Reply reply = reply_error(result ? Error::kInval : result.error());
   if (result) {

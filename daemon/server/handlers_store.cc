@@ -10,7 +10,7 @@ using protocol::Error;
 using transactions::Operation;
 using transactions::OperationKind;
 
-/// A request whose payload is one path.
+/// Parses a request whose payload is a single path.
 Parsed parse_path(Server& server, const Request& request, OperationKind kind,
                   Names names = Names::kOrdinary, std::size_t names_room = 0) {
   const auto argument = protocol::one_argument(request.payload);
@@ -21,11 +21,11 @@ Parsed parse_path(Server& server, const Request& request, OperationKind kind,
       .kind = kind, .path = *path, .value = {}, .perms = {}, .offset = 0, .names_room = names_room};
 }
 
-/// B8.4: binds each entry to the life of its domain that exists now; an unknown domain's entry
-/// never matches, and an unknown owner is refused.
+/// Binds each permission entry to the current instance of its domain (B8.4). An entry for an
+/// unknown domain never matches, and an unknown owner is rejected.
 tl::expected<void, Error> bind_incarnations(Server& server, const Connection& connection,
                                             std::vector<protocol::PermEntry>& entries) {
-  // A toolstack creates domains, so its permissions refer to the domains that exist now.
+  // A toolstack may just have reused a domid, so check with Xen when the caller is privileged.
   const auto check =
       connection.caller().privileged ? Lifecycle::Check::kYes : Lifecycle::Check::kNo;
   bool first = true;

@@ -9,7 +9,7 @@ using protocol::Error;
 
 namespace {
 
-/// The number of watches before their memory (B9).
+/// The watch count is checked before the memory quota (B9).
 tl::expected<void, Error> check_watch_quotas(const Connection& connection, std::size_t bytes) {
   if (!connection.account) return {};
   Account& account = *connection.account;
@@ -29,7 +29,7 @@ const store::Watch* find_watch(const Server& server, const Connection& connectio
   return server.domains().session(connection.id()).watches.find(path, token);
 }
 
-/// The answer waits for the record of `change`.
+/// Records `change` and returns a reply that is held until the record is durable.
 Reply record(Server& server, const store::StateChange& change) {
   const auto recorded = server.record_state(change, Server::Completes::kRequest);
   if (!recorded) return reply_error(recorded.error());
@@ -54,7 +54,7 @@ Reply handle_watch(Server& server, const Request& request) {
   }
   const auto path = server.canonical_path(connection, raw, Names::kSpecialToo);
   if (!path) return reply_error(path.error());
-  // The depth is not compared.
+  // Watches that differ only in depth are duplicates.
   if (find_watch(server, connection, *path, token) != nullptr) return reply_error(Error::kExist);
   if (const auto fits = check_watch_quotas(connection, path->size() + token.size()); !fits) {
     return reply_error(fits.error());
@@ -68,7 +68,8 @@ Reply handle_watch(Server& server, const Request& request) {
   if (!reply.ok) return reply;
   const store::Watch& watch = *find_watch(server, connection, *path, token);
   server.delivery().answer(request, reply);
-  // The initial event says the path as the client spelled it and asks nobody's permission (B9).
+  // The initial event uses the path as the client specified it, and is sent without a permission
+  // check (B9).
   server.delivery().send_event(connection, watch, Watches::visible_path(watch, watch.path),
                                server.journal().last_seq());
   reply.sent = true;

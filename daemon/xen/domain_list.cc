@@ -16,21 +16,21 @@ extern "C" {
 namespace vxs::daemon {
 namespace {
 
-// The numbers of the hypercalls. Xen's header has the event channels' former one for whoever does
-// not ask for the newest interface.
+// Hypercall numbers. They are defined here because Xen's header maps event_channel_op to the legacy
+// number unless a recent interface version is requested.
 constexpr unsigned kEventChannelCall = 32;
 constexpr unsigned kSysctlCall = 35;
 constexpr unsigned kDomctlCall = 36;
 
-// Xen refuses a sysctl of another version than its own with EACCES. What is asked for here is the
-// same in both.
+// The supported sysctl interface versions. Xen rejects any version other than its own with EACCES.
+// The operation used here is identical in both.
 constexpr std::array<std::uint32_t, 2> kVersions = {
     0x15,  // Xen 4.17 to 4.20
     0x16,  // Xen 4.21 and 4.22
 };
 
-/// What is known of a domain (getdomaininfo in Xen's domctl.h). Xen's own header is not used here:
-/// it has the interface of one release, that of the machine which compiled us.
+/// The layout of getdomaininfo in Xen's domctl.h. That header is not included, because it describes
+/// only the Xen release that is installed on the build machine.
 struct DomainRecord {
   std::uint16_t domid;
   std::uint16_t padding;
@@ -57,15 +57,15 @@ constexpr std::uint32_t kDying = 1U << 0U;
 constexpr std::uint32_t kShutdown = 1U << 2U;
 constexpr unsigned kReasonShift = 16;
 
-/// The request for some of them (getdomaininfolist in Xen's sysctl.h).
+/// The layout of getdomaininfolist in Xen's sysctl.h.
 struct ListRequest {
   std::uint32_t command = 6;
   std::uint32_t version = 0;
   std::uint16_t first = 0;
   std::uint16_t padding = 0;
-  std::uint32_t room = 0;     ///< in records
-  std::uint64_t records = 0;  ///< their address
-  std::uint32_t found = 0;    ///< Xen's answer
+  std::uint32_t room = 0;     ///< size of the buffer, in records
+  std::uint64_t records = 0;  ///< address of the buffer
+  std::uint32_t found = 0;    ///< output: the number of records returned
 };
 static_assert(offsetof(ListRequest, records) == 16 && offsetof(ListRequest, found) == 24);
 
@@ -86,14 +86,14 @@ static_assert(offsetof(StateRequest, domid) == 8 && offsetof(StateRequest, state
 
 constexpr std::uint16_t kStateExists = 1U << 0U;
 
-/// No domain has more ports (2^17, of the FIFO interface).
+/// The maximum number of ports per domain (the limit of the FIFO ABI).
 constexpr Port kMaxPorts = 1U << 17;
 
-/// Domains asked for in one hypercall.
+/// The number of domains requested per hypercall.
 constexpr std::uint32_t kBatch = 256;
 
-// Xen reads and writes memory that libxencall provides: a page for the request, which is longer
-// than what we fill in, and those for the answers.
+// The hypercall buffer is allocated by libxencall. It has one page for the request, because Xen's
+// structure is larger than the part defined here, followed by the pages for the results.
 constexpr std::size_t kPage = 4096;
 constexpr std::size_t kPages = 1 + (kBatch * sizeof(DomainRecord) + kPage - 1) / kPage;
 
@@ -119,7 +119,7 @@ tl::unexpected<std::string> refused(std::string_view what) {
 
 struct DomainList::Calls {
   xencall_handle* handle = nullptr;
-  std::byte* memory = nullptr;  // kPages
+  std::byte* memory = nullptr;  // kPages pages
   std::uint32_t version = kVersions.front();
   bool has_unique_ids = false;
 
@@ -127,8 +127,8 @@ struct DomainList::Calls {
     return reinterpret_cast<const DomainRecord*>(memory + kPage);
   }
 
-  /// Up to `room` domains from `first` on, by ascending domid: how many there are in records().
-  /// Errors: an errno; EACCES if the version is not Xen's.
+  /// Fetches up to `capacity` domains into records(), in ascending order of domid starting at
+  /// `first`, and returns their number. Errors: an errno; EACCES if `version` does not match Xen's.
   [[nodiscard]] HypervisorResult<std::uint32_t> list(DomId first, std::uint32_t room) const {
     ListRequest request{.version = version, .first = first, .room = room};
     request.records = reinterpret_cast<std::uintptr_t>(memory + kPage);
@@ -141,8 +141,8 @@ struct DomainList::Calls {
     return std::min(request.found, room);
   }
 
-  /// Returns 0 if Xen does not report one. `domid` must be an ordinary domid: with DOMID_INVALID
-  /// the call would consume a change notification.
+  /// Returns the domain's unique id, or 0 if Xen does not report one. `domid` must be an ordinary
+  /// domid: with DOMID_INVALID the call would consume a change notification.
   [[nodiscard]] std::uint64_t unique_id(DomId domid) const {
     StateRequest request{.domid = domid};
     std::memset(memory, 0, kPage);
@@ -174,10 +174,10 @@ void DomainList::Close::operator()(Calls* calls) const noexcept {
 
 tl::expected<DomainList, std::string> DomainList::open() {
   xencall_handle* const handle = xencall_open(nullptr, 0);
-  if (handle == nullptr) return refused("the device for hypercalls");
+  if (handle == nullptr) return refused("cannot open the Xen hypercall device");
   std::unique_ptr<Calls, Close> calls(std::make_unique<Calls>(Calls{.handle = handle}).release());
   calls->memory = static_cast<std::byte*>(xencall_alloc_buffer_pages(handle, kPages));
-  if (calls->memory == nullptr) return refused("memory for hypercalls");
+  if (calls->memory == nullptr) return refused("cannot allocate a Xen hypercall buffer");
   for (const std::uint32_t version : kVersions) {
     calls->version = version;
     const auto count = calls->list(0, 1);
@@ -186,19 +186,19 @@ tl::expected<DomainList, std::string> DomainList::open() {
       return DomainList(std::move(calls));
     }
     errno = count.error();
-    if (errno == EPERM) return tl::unexpected(refused("the list of domains").value() + kHint);
-    if (errno != EACCES) return refused("the list of domains");
+    if (errno == EPERM) return tl::unexpected(refused("cannot list Xen domains").value() + kHint);
+    if (errno != EACCES) return refused("cannot list Xen domains");
   }
   // FLASK also denies a hypercall with EACCES.
-  const auto error = refused(
-      "the list of domains as Xen 4.17 to 4.22 give it, with versions 0x15 and 0x16 of sysctl");
+  const auto error =
+      refused("cannot list Xen domains with sysctl version 0x15 or 0x16 (Xen 4.17 to 4.22)");
   return tl::unexpected(error.value() + kHint);
 }
 
 HypervisorResult<std::optional<DomainInfo>> DomainList::one(DomId domid) const {
   const auto count = calls_->list(domid, 1);
   if (!count) return tl::unexpected(count.error());
-  // The call answers with the first domain from `domid` on, which may be a later one.
+  // The hypercall returns the first domain whose id is at least `domid`.
   if (*count == 0 || calls_->records()->domid != domid) return std::nullopt;
   DomainInfo info = translate(*calls_->records());
   // Read last: if the domid is reused between the two calls, the result identifies the new domain.
@@ -247,7 +247,7 @@ HypervisorResult<std::vector<EventChannel>> DomainList::event_channels() const {
   for (Port port = 1; port < kMaxPorts; ++port) {
     const auto channel = event_channel(port);
     if (!channel) {
-      if (channel.error() == EINVAL) break;  // there are no more
+      if (channel.error() == EINVAL) break;  // past the last port
       return tl::unexpected(channel.error());
     }
     if (*channel) channels.push_back(**channel);

@@ -1,5 +1,6 @@
-// Asks Xen which domains exist, and which event channels we have: the hypercalls that the
-// daemon makes itself. libxenctrl has them too, but another file name with each release of Xen.
+// Queries Xen for the existing domains and for the local domain's event channels. The daemon issues
+// these hypercalls directly through libxencall. libxenctrl has equivalent functions, but its soname
+// changes with every Xen release.
 #pragma once
 
 #include <memory>
@@ -14,31 +15,32 @@
 
 namespace vxs::daemon {
 
-/// An event channel of the domain we run in. Its kernel may use it, or any program.
+/// An event channel of the local domain. It may belong to the kernel or to any process.
 struct EventChannel {
   enum class Kind : std::uint8_t { kUnbound, kInterdomain, kVirq };
   Kind kind = Kind::kUnbound;
   Port local = 0;
-  DomId domid = 0;  ///< at the other end
-  Port remote = 0;  ///< kInterdomain
+  DomId domid = 0;  ///< the remote domain
+  Port remote = 0;  ///< the remote port, if kInterdomain
   std::uint32_t virq = 0;
 };
 
-/// One thread.
+/// Not thread-safe: all hypercalls share one buffer.
 class DomainList {
  public:
-  /// Errors: a clause that says what failed: Xen is absent, does not let us, or is of a release
-  /// whose answers we cannot read.
+  /// Returns an error message if Xen is absent, denies access, or has an unsupported sysctl
+  /// interface version.
   [[nodiscard]] static tl::expected<DomainList, std::string> open();
 
-  /// Nothing if Xen does not know the domid. Errors: an errno.
+  /// Returns nullopt if the domain does not exist. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> one(DomId domid) const;
-  /// All, by ascending domid, without unique ids. Errors: an errno.
+  /// Returns all domains in ascending order of domid, without unique ids. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::vector<DomainInfo>> all() const;
   /// Returns nullopt if the port is closed or of a kind that EventChannel does not describe.
   /// Errors: an errno; EINVAL if the port is out of range.
   [[nodiscard]] HypervisorResult<std::optional<EventChannel>> event_channel(Port local) const;
-  /// By ascending local port; a hypercall for each port there ever was. Errors: an errno.
+  /// Returns all event channels in ascending order of local port. Issues one hypercall for each
+  /// port that has ever been allocated. Errors: an errno.
   [[nodiscard]] HypervisorResult<std::vector<EventChannel>> event_channels() const;
 
  private:

@@ -1,8 +1,9 @@
-// The daemon's interface to Xen: event channels, ring pages, and the list of domains. It is narrow,
-// because it has two implementations: xen_hypervisor.hh over libxenevtchn, libxengnttab and
-// libxencall, and one in memory for tests. See docs/architecture.md, "Domains and rings".
+// The daemon's interface to Xen: event channels, ring pages and the list of domains. The interface
+// is kept small because it has two implementations: xen_hypervisor.hh, which uses libxenevtchn,
+// libxengnttab and libxencall, and an in-memory fake for tests. See docs/architecture.md, "Domains
+// and rings".
 //
-// One thread, the loop's. Errors are errno values; none of the calls throws.
+// Main thread only. Errors are errno values, and no method throws.
 #pragma once
 
 #include <array>
@@ -19,24 +20,25 @@
 
 namespace vxs::daemon {
 
-/// An event-channel port: ours ("local") or the other domain's ("remote").
+/// An event-channel port, either in the daemon's domain ("local") or in the other domain
+/// ("remote").
 using Port = std::uint32_t;
 
 /// Xen's SHUTDOWN_suspend.
 inline constexpr std::uint8_t kShutdownSuspend = 2;
 
-/// A domain as Xen knows it now.
+/// The current state of a domain, as reported by Xen.
 struct DomainInfo {
   DomId domid = 0;
-  std::array<std::uint8_t, 16> handle{};  ///< its UUID; the toolstack may change it at any time
-  std::uint64_t unique_id = 0;            ///< 0 before Xen 4.21, and in domains()
+  std::array<std::uint8_t, 16> handle{};  ///< UUID; the toolstack may change it at any time
+  std::uint64_t unique_id = 0;            ///< 0 before Xen 4.21, and in the result of domains()
   bool shutdown = false;                  ///< shut down or crashed, not yet destroyed
-  std::uint8_t shutdown_reason = 0;       ///< Xen's SHUTDOWN_*, if it is
-  bool dying = false;                     ///< being destroyed: as good as gone (F7)
+  std::uint8_t shutdown_reason = 0;       ///< Xen's SHUTDOWN_*, if `shutdown` is set
+  bool dying = false;                     ///< being destroyed; treated as destroyed (F7)
 };
 
-/// A mapped ring page, unmapped with its owner. Memory the guest writes at any moment: access only
-/// through protocol/ring_page.hh.
+/// A mapped ring page, which the destructor unmaps. The guest can modify the page at any time, so
+/// access it only through protocol/ring_page.hh.
 class RingPage {
  public:
   virtual ~RingPage() = default;
@@ -47,7 +49,7 @@ class RingPage {
   [[nodiscard]] virtual std::byte* bytes() noexcept = 0;
 };
 
-/// The store domain's own ring (A24).
+/// The ring of the domain in which the daemon runs (A24).
 struct OwnRing {
   std::unique_ptr<RingPage> page;
   Port remote_port = 0;
@@ -72,16 +74,17 @@ class Hypervisor {
   virtual ~Hypervisor() = default;
 
   // --- event channels ----------------------------------------------------------
-  /// Readable when a port of ours is pending.
+  /// A descriptor that becomes readable when a bound port is pending.
   [[nodiscard]] virtual int event_fd() const noexcept = 0;
-  /// The next pending port, masked until unmask(); nothing when none is left.
+  /// Returns the next pending port, or nullopt if there is none. The port stays masked until
+  /// unmask().
   [[nodiscard]] virtual std::optional<Port> next_pending() = 0;
   virtual void unmask(Port local) = 0;
   virtual void notify(Port local) = 0;
-  /// The local port. A new binding is pending at once (A27). One that outlived the last daemon is
-  /// taken up instead, unmasked.
+  /// Binds a channel and returns the local port. A new binding is immediately pending (A27). If a
+  /// matching channel was inherited from the previous daemon, it is unmasked and reused instead.
   [[nodiscard]] virtual HypervisorResult<Port> bind_interdomain(DomId domid, Port remote) = 0;
-  /// VIRQ_DOM_EXC: some domain shut down or died.
+  /// Binds VIRQ_DOM_EXC, which Xen raises when any domain shuts down or is destroyed.
   [[nodiscard]] virtual HypervisorResult<Port> bind_domain_exception() = 0;
   virtual void unbind(Port local) = 0;
   /// Queries Xen. Returns false once the other end has been closed, and if the query fails.
@@ -94,16 +97,16 @@ class Hypervisor {
   virtual void drop_unclaimed(const std::set<DomId>& /*keep*/ = {}) {}
 
   // --- pages -------------------------------------------------------------------
-  /// Grant reference 1 of the domain (A22).
+  /// Maps the domain's ring page through grant reference 1 (A22).
   [[nodiscard]] virtual HypervisorResult<std::unique_ptr<RingPage>> map_ring(DomId domid) = 0;
-  /// /proc/xen/xsd_kva and /proc/xen/xsd_port; not bound yet.
+  /// Maps /proc/xen/xsd_kva and reads the port from /proc/xen/xsd_port. Does not bind the port.
   [[nodiscard]] virtual HypervisorResult<OwnRing> map_own_ring() = 0;
 
   // --- domains -----------------------------------------------------------------
-  /// Nothing if Xen does not know the domid.
+  /// Returns nullopt if the domain does not exist.
   [[nodiscard]] virtual HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) = 0;
-  /// All of them, by ascending domid, without unique ids, which cost one hypercall each. Too
-  /// expensive to call per request.
+  /// Returns all domains in ascending order of domid. Unique ids are omitted, because each costs a
+  /// hypercall. Too expensive to call per request.
   [[nodiscard]] virtual HypervisorResult<std::vector<DomainInfo>> domains() = 0;
 };
 

@@ -50,7 +50,7 @@ HypervisorResult<Port> port_or_errno(xenevtchn_port_or_error_t port) {
   return static_cast<Port>(port);
 }
 
-/// A decimal number and at most a line's end behind it.
+/// Reads a decimal port number, optionally followed by a newline.
 HypervisorResult<Port> read_port(const std::string& path) {
   const process::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   std::array<char, 32> text{};
@@ -69,7 +69,7 @@ HypervisorResult<Port> read_port(const std::string& path) {
 
 std::string failed(std::string_view what) {
   const char* const why = std::strerror(errno);
-  return "cannot talk to Xen: " + std::string(what) + ": " + why;
+  return "cannot " + std::string(what) + ": " + why;
 }
 
 }  // namespace
@@ -80,11 +80,12 @@ tl::expected<void, std::string> check_event_device(int fd) {
   if (!copy) return tl::unexpected(name + " is not open: " + std::strerror(errno));
   const std::unique_ptr<xenevtchn_handle, int (*)(xenevtchn_handle*)> events(
       xenevtchn_fdopen(nullptr, copy.get(), 0), &xenevtchn_close);
-  if (events) (void)copy.release();  // the handle's
-  // Port 0 is nobody's, which the device says in words that no other file has for this.
+  if (events) (void)copy.release();  // now owned by the handle
+  // Port 0 is never bound, so the event-channel device rejects it with ENOTCONN. No other kind of
+  // file returns that error for this ioctl.
   const bool says_so = events && xenevtchn_notify(events.get(), 0) != 0 && errno == ENOTCONN;
   if (says_so) return {};
-  return tl::unexpected(name + " is no event-channel device");
+  return tl::unexpected(name + " is not an event-channel device");
 }
 
 void XenHypervisor::CloseEvents::operator()(xenevtchn_handle* handle) const noexcept {
@@ -103,30 +104,31 @@ tl::expected<std::unique_ptr<XenHypervisor>, std::string> XenHypervisor::open(
   const bool adopts = static_cast<bool>(inherited);
   Events events(adopts ? xenevtchn_fdopen(nullptr, inherited.get(), 0)
                        : xenevtchn_open(nullptr, 0));
-  if (!events) return tl::unexpected(failed("the event-channel device"));
-  (void)inherited.release();  // the handle's
-  // Several ports are taken per pass, so asking for one more must not wait.
+  if (!events) return tl::unexpected(failed("open the Xen event-channel device"));
+  (void)inherited.release();  // now owned by the handle
+  // Each loop iteration reads ports until none is pending, so the read must not block.
   const int fd = xenevtchn_fd(events.get());
   const int flags = ::fcntl(fd, F_GETFL);
   if (flags < 0 || ::fcntl(fd, F_SETFL, flags | O_NONBLOCK) < 0) {
-    return tl::unexpected(failed("the event-channel descriptor"));
+    return tl::unexpected(failed("make the Xen event-channel descriptor non-blocking"));
   }
 
   xengnttab_handle* const grants = xengnttab_open(nullptr, 0);
-  if (grants == nullptr) return tl::unexpected(failed("the grant device"));
+  if (grants == nullptr) return tl::unexpected(failed("open the Xen grant-table device"));
   std::shared_ptr<xengntdev_handle> owned(
       grants, [](xengntdev_handle* handle) { (void)xengnttab_close(handle); });
-  // A ring for every domain there can be (A26). Kernels without a limit refuse to set one.
+  // Allow one ring mapping for every possible domain (A26). Ignore errors, because kernels that
+  // have no limit reject this call.
   (void)xengnttab_set_max_grants(grants, kDomIdFirstReserved);
 
   auto list = DomainList::open();
-  if (!list) return tl::unexpected("cannot talk to Xen: " + list.error());
+  if (!list) return tl::unexpected(list.error());
   std::multimap<DomId, EventChannel> channels;
   if (adopts) {
     const auto found = list->event_channels();
     if (!found) {
       errno = found.error();
-      return tl::unexpected(failed("the event channels there are"));
+      return tl::unexpected(failed("list Xen event channels"));
     }
     for (const EventChannel& one : *found) channels.emplace(one.domid, one);
   }
@@ -146,7 +148,7 @@ std::optional<Port> XenHypervisor::next_pending() {
   return static_cast<Port>(port);
 }
 
-// A failure of these three says that the other end is gone, which the domain scan finds out.
+// These three calls fail only if the remote end has gone away, which the domain scan detects.
 void XenHypervisor::unmask(Port local) { (void)xenevtchn_unmask(events_.get(), local); }
 void XenHypervisor::notify(Port local) { (void)xenevtchn_notify(events_.get(), local); }
 void XenHypervisor::unbind(Port local) { (void)xenevtchn_unbind(events_.get(), local); }
@@ -172,10 +174,10 @@ HypervisorResult<Port> XenHypervisor::bind_domain_exception() {
   return port_or_errno(xenevtchn_bind_virq(events_.get(), VIRQ_DOM_EXC));
 }
 
-// --- a descriptor that outlived a daemon -----------------------------------------
+// --- channels inherited from the previous daemon ---------------------------------
 
-// The device knows what was bound with it, and refuses all else (ENOTCONN). A signal too many means
-// nothing to anybody (A27).
+// The device rejects notifications with ENOTCONN on ports that were not bound through this
+// descriptor. The spurious notification is harmless (A27).
 bool XenHypervisor::is_ours(Port local) { return xenevtchn_notify(events_.get(), local) == 0; }
 
 template <class Match>
@@ -185,7 +187,7 @@ std::optional<Port> XenHypervisor::claim(DomId domid, const Match& match) {
     const Port local = one->second.local;
     if (!match(one->second) || !is_ours(local)) continue;
     unclaimed_.erase(one);
-    // Masked, if the last daemon was killed between taking it and unmasking it.
+    // The port is still masked if the previous daemon was killed between reading and unmasking it.
     unmask(local);
     return local;
   }
@@ -210,7 +212,7 @@ InheritedChannel XenHypervisor::inherited_channel(DomId domid) {
 
 void XenHypervisor::drop_unclaimed(const std::set<DomId>& keep) {
   std::erase_if(unclaimed_, [&](const auto& one) {
-    // Another program's port must not stay listed: its number may be reused for one of ours.
+    // Remove ports that belong to other processes, because their numbers may be reused for our own.
     if (keep.contains(one.first)) return !is_ours(one.second.local);
     unbind(one.second.local);
     return true;

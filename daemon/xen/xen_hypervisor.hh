@@ -1,4 +1,5 @@
-// Xen itself, 4.17 to 4.22, through libxenevtchn, libxengnttab and libxencall.
+// The Hypervisor implementation for Xen 4.17 to 4.22, using libxenevtchn, libxengnttab and
+// libxencall.
 #pragma once
 
 #include <map>
@@ -17,25 +18,26 @@ struct xengntdev_handle;
 
 namespace vxs::daemon {
 
-/// The name of Hypervisor::event_fd() at the supervisor.
+/// The name under which the supervisor stores Hypervisor::event_fd().
 inline constexpr const char* kEventsName = "evtchn";
 
-/// Checks that `fd` is an open event-channel device. It stays the caller's, with all its ports.
+/// Checks that `fd` is an open event-channel device. The caller retains ownership, and the bound
+/// ports are unaffected.
 [[nodiscard]] tl::expected<void, std::string> check_event_device(int fd);
 
-/// One thread, the loop's.
+/// Main thread only.
 class XenHypervisor final : public Hypervisor {
  public:
-  /// Where Linux in dom0 says how to reach the kernel (A24).
+  /// The files through which the Linux dom0 kernel exposes its ring page and port (A24).
   struct Paths {
     std::string own_page = "/proc/xen/xsd_kva";
     std::string own_port = "/proc/xen/xsd_port";
-    Port port = 0;  ///< instead of what own_port holds, unless 0 (-e)
+    Port port = 0;  ///< if non-zero, overrides the port in `port_file` (-e)
   };
 
-  /// `events`: the event_fd() of a daemon that died, which was kept open with all its bound ports.
-  /// Without it the device is opened. Errors: a sentence for the operator, if Xen is absent or this
-  /// process may not use it.
+  /// `events` is the event_fd() of the previous daemon, which was kept open with all its ports
+  /// bound. If it is empty, the event-channel device is opened. Returns an error message for the
+  /// administrator if Xen is absent or this process lacks access to it.
   [[nodiscard]] static tl::expected<std::unique_ptr<XenHypervisor>, std::string> open(
       Paths paths, process::Descriptor events = {});
 
@@ -50,9 +52,9 @@ class XenHypervisor final : public Hypervisor {
   [[nodiscard]] InheritedChannel inherited_channel(DomId domid) override;
   void drop_unclaimed(const std::set<DomId>& keep = {}) override;
 
-  /// The page keeps what it needs alive; it may outlive this object.
+  /// The page shares ownership of the grant-table handle, so it may outlive this object.
   [[nodiscard]] HypervisorResult<std::unique_ptr<RingPage>> map_ring(DomId domid) override;
-  /// Errors also: EINVAL if the port's file holds no port number.
+  /// Also fails with EINVAL if the port file does not contain a valid port number.
   [[nodiscard]] HypervisorResult<OwnRing> map_own_ring() override;
 
   [[nodiscard]] HypervisorResult<std::optional<DomainInfo>> domain(DomId domid) override;
@@ -66,8 +68,8 @@ class XenHypervisor final : public Hypervisor {
 
   XenHypervisor(Paths paths, Events events, std::shared_ptr<xengntdev_handle> grants,
                 DomainList list);
-  /// The one with that other end which an inherited descriptor brought, unmasked; it is claimed
-  /// then.
+  /// Finds an inherited channel to `domid` that satisfies `match`, removes it from `unclaimed_`,
+  /// unmasks it and returns its local port.
   template <class Match>
   [[nodiscard]] std::optional<Port> claim(DomId domid, const Match& match);
   [[nodiscard]] bool is_ours(Port local);
@@ -76,8 +78,8 @@ class XenHypervisor final : public Hypervisor {
   Events events_;
   std::shared_ptr<xengntdev_handle> grants_;
   DomainList list_;
-  /// By the other end: those of all the domain we run in, minus what was claimed. Some are the
-  /// kernel's, or another program's.
+  /// The local domain's event channels that have not been claimed yet, keyed by remote domid. Some
+  /// of them belong to the kernel or to other processes.
   std::multimap<DomId, EventChannel> unclaimed_;
 };
 

@@ -131,9 +131,10 @@ TEST_F(TraceLines, I10_E13_WrlLinesSayWhoPaysAndWhoWaitsForWhom) {
     ASSERT_EQ(dom0().write("/result", "", tx), kOk);
     ASSERT_EQ(dom0().commit(tx), "!EAGAIN");
   }
-  EXPECT_EQ(found("wrl: domain 5 pays for commit ([0-9]+), .*: [0-9]+ credits left").size(), 3U);
+  EXPECT_EQ(found("wrl: domain 5 charged for commit ([0-9]+), .*; credits left: [0-9]+").size(),
+            3U);
   // From its start dom0's next transaction is guarded for 50 ms, in which we may be too slow.
-  const std::string waits = "wrl: domain 5 waits up to [0-9]+ ms with WRITE: .*";
+  const std::string waits = "wrl: domain 5 delayed by up to [0-9]+ ms: WRITE .*";
   for (int i = 0; i < 100 && found(waits).empty(); ++i) {
     const auto tx = dom0().start();
     ASSERT_EQ(ask(guest, kWrite, {"hot", "late"}), kOk);
@@ -148,10 +149,10 @@ TEST_F(TraceLines, I10_G5_WrlLinesSayWhyAGuestIsNotRead) {
   ASSERT_EQ(dom0().write("/local/domain/5/large", std::string(900, 'x')), kOk);
   // The ring has room for one of both answers.
   for (std::uint32_t id = 1; id <= 2; ++id) guest.send({kRead, id, 0, zstrings({"large"})});
-  EXPECT_TRUE(has("wrl: domain 5 waits: outstanding"));
-  EXPECT_TRUE(found("wrl: domain 5 goes on").empty());
+  EXPECT_TRUE(has("wrl: domain 5 throttled: outstanding"));
+  EXPECT_TRUE(found("wrl: domain 5 resumed").empty());
   for (std::uint32_t id = 1; id <= 2; ++id) EXPECT_EQ(guest.reply().req_id, id);
-  EXPECT_TRUE(has("wrl: domain 5 goes on"));
+  EXPECT_TRUE(has("wrl: domain 5 resumed"));
 }
 
 TEST_F(TraceLines, I10_TdbLinesSayWhatEachCommitChanges) {

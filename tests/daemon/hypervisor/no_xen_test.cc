@@ -11,8 +11,7 @@ TEST(XenHypervisor, WithoutXenOpeningFailsWithASentence) {
   if (::access("/dev/xen/evtchn", F_OK) == 0) GTEST_SKIP() << "this machine runs Xen";
   const auto opened = XenHypervisor::open({});
   ASSERT_FALSE(opened);
-  EXPECT_EQ(opened.error(),
-            "cannot talk to Xen: the event-channel device: No such file or directory");
+  EXPECT_EQ(opened.error(), "cannot open the Xen event-channel device: No such file or directory");
 }
 
 }  // namespace

@@ -235,7 +235,7 @@ TEST_F(XenHypervisorTest, H8_AnEventChannelDeviceIsToldFromOtherDescriptors) {
   const process::Descriptor in(pipe[0]);
   const process::Descriptor out(pipe[1]);
   EXPECT_EQ(check_event_device(in.get()), tl::unexpected("descriptor " + std::to_string(in.get()) +
-                                                         " is no event-channel device"));
+                                                         " is not an event-channel device"));
   EXPECT_EQ(check_event_device(-1),
             tl::unexpected(std::string("descriptor -1 is not open: Bad file descriptor")));
   EXPECT_EQ(::fcntl(in.get(), F_GETFD), FD_CLOEXEC) << "it stays the caller's";

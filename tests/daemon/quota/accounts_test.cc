@@ -104,7 +104,7 @@ TEST_F(AccountsTest, SoftMemory_G6_WarnsOnceIn10Seconds) {
   guest->add_nodes(1, 1000);
   EXPECT_THAT(observer.warnings, IsEmpty());
   guest->add_nodes(0, 1);
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("soft-memory of 1000")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("soft-memory quota of 1000 B")));
   guest->add_nodes(0, -1);
   clock.now_us += 9'999'999;
   guest->add_nodes(0, 1);
@@ -119,7 +119,7 @@ TEST_F(AccountsTest, SoftMemory_G6_WarnsOnceIn10Seconds) {
 TEST_F(AccountsTest, Hit_G6_IsCountedAlwaysAndLoggedOnceIn10Seconds) {
   for (int i = 0; i < 1000; ++i) guest->hit(Quota::kNodes);
   EXPECT_EQ(guest->level(Quota::kNodes).refused, 1000U);
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 reached its limit of nodes")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 exceeded its nodes quota")));
   const auto other = accounts.open({6, 1}, limits);
   other->hit(Quota::kNodes);  // each domain has its own line
   EXPECT_EQ(observer.warnings.size(), 2U);
@@ -272,8 +272,9 @@ TEST_F(AccountsTest, Check_H2_SaysWhatIsCountedWrongly) {
   accounts.add_tree(tree);
   EXPECT_THAT(accounts.check(tree), IsEmpty());
   guest->add_nodes(1, 30);
-  EXPECT_THAT(accounts.check(tree),
-              ElementsAre("domain 5: 1 nodes of 30 bytes are accounted, it owns 0 of 0"));
+  EXPECT_THAT(
+      accounts.check(tree),
+      ElementsAre("domain 5: node accounting mismatch: recorded 1 (30 bytes), actual 0 (0 bytes)"));
 }
 
 TEST_F(AccountsTest, I10_E13_WhoPaysAndWhoRestsIsTraced) {
@@ -281,22 +282,22 @@ TEST_F(AccountsTest, I10_E13_WhoPaysAndWhoRestsIsTraced) {
   for (Seq seq = 1; seq <= 5; ++seq) guest->lose_credit(clock.now_us, seq);
   guest->lose_credit(clock.now_us, 5);  // paid for already
   EXPECT_THAT(observer.traced,
-              ElementsAre(HasSubstr("5 pays for commit 1,"), HasSubstr(": 3 credits left"),
-                          HasSubstr(": 2 credits left"), HasSubstr(": 1 credits left"),
-                          HasSubstr(": 0 credits left")));
+              ElementsAre(HasSubstr("5 charged for commit 1,"), HasSubstr("credits left: 3"),
+                          HasSubstr("credits left: 2"), HasSubstr("credits left: 1"),
+                          HasSubstr("credits left: 0")));
   observer.traced.clear();
   (void)settled();
   clock.now_us += Account::kCreditIncomeUs;
   accounts.advance(0);
   (void)settled();
-  EXPECT_THAT(observer.traced, ElementsAre("5 waits: credits", "5 goes on"));
+  EXPECT_THAT(observer.traced, ElementsAre("5 throttled: credits", "5 resumed"));
   observer.traced.clear();
   accounts.advance(kBudget / 8 * 5 - 500);  // a share of 500 bytes
   guest->wrote(500, kBudget / 8 * 5 - 500);
   (void)settled();
   EXPECT_THAT(observer.traced,
-              ElementsAre("5 has written 500 of its 500 bytes of a journal that is nearly full",
-                          "5 waits: journal"));
+              ElementsAre("5 has used 500 of its 500-byte share of the nearly full journal",
+                          "5 throttled: journal"));
 }
 
 TEST_F(AccountsTest, Highest_H2_IsOfGuestsOnlyAndCanBeReset) {

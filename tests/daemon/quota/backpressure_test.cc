@@ -243,7 +243,7 @@ TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit
   EXPECT_EQ(take(kernel).front(), "event /shared/devices t");
   EXPECT_GT(losses().missed.count, 3000U);
   EXPECT_THAT(control({"vxs-status"}), HasSubstr("missed-events-watcher: dom0 connection 77\n"));
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("reached the limit of 1024 KiB")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("reached the limit of 1 MiB")));
 }
 
 TEST_F(SlowWatcher, A14_NewClientsWaitForACongestedWatcherButNotForLong) {

@@ -27,8 +27,8 @@ TEST_F(ControlCheck, H2_SaysThatANodeIsNewerThanTheStore) {
   ASSERT_EQ(write(dom0, "/new", "2"), "OK");
   const Seq newest = head.seq();
   ASSERT_TRUE(head.commit({}, newest - 1, 0));
-  expect_found(
-      fmt::format("/new: generation {} is above the newest commit {}", newest, newest - 1));
+  expect_found(fmt::format("/new: generation {} is greater than the latest sequence number {}",
+                           newest, newest - 1));
   ASSERT_TRUE(head.commit({}, newest, 0));
   check();
 }
@@ -36,8 +36,9 @@ TEST_F(ControlCheck, H2_SaysThatANodeIsNewerThanTheStore) {
 TEST_F(ControlCheck, H2_SaysWhichNodesAreAccountedWrongly) {
   guest.account->add_nodes(1, 30);
   observer.errors.clear();
-  EXPECT_THAT(control({"check"}), HasSubstr("domain 5: 2 nodes of"));
-  EXPECT_THAT(observer.errors, ElementsAre(HasSubstr("domain 5: 2 nodes of")));
+  EXPECT_THAT(control({"check"}), HasSubstr("domain 5: node accounting mismatch: recorded 2 ("));
+  EXPECT_THAT(observer.errors,
+              ElementsAre(HasSubstr("domain 5: node accounting mismatch: recorded 2 (")));
   guest.account->add_nodes(-1, -30);
   check();
 }
@@ -45,8 +46,8 @@ TEST_F(ControlCheck, H2_SaysWhichNodesAreAccountedWrongly) {
 TEST_F(ControlCheck, H2_SaysWhichWatchesAreAccountedWrongly) {
   guest.account->add_watches(1, 10);
   expect_found(
-      "domain 5: 2 watches of 26 bytes, 0 transactions of 0 and a queue of 0 are accounted, it has "
-      "1 of 16, 0 of 0 and 0");
+      "domain 5: accounting mismatch: recorded watches 2 (26 bytes), transactions 0 (0 bytes), "
+      "queue 0 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_watches(-1, -10);
   check();
 }
@@ -54,8 +55,8 @@ TEST_F(ControlCheck, H2_SaysWhichWatchesAreAccountedWrongly) {
 TEST_F(ControlCheck, H2_SaysWhichTransactionsAreAccountedWrongly) {
   guest.account->add_transactions(1, 100);
   expect_found(
-      "domain 5: 1 watches of 16 bytes, 1 transactions of 100 and a queue of 0 are accounted, it "
-      "has 1 of 16, 0 of 0 and 0");
+      "domain 5: accounting mismatch: recorded watches 1 (16 bytes), transactions 1 (100 bytes), "
+      "queue 0 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_transactions(-1, -100);
   check();
 }
@@ -63,9 +64,8 @@ TEST_F(ControlCheck, H2_SaysWhichTransactionsAreAccountedWrongly) {
 TEST_F(ControlCheck, H2_SaysWhichQueueIsAccountedWrongly) {
   guest.account->add_queued(10);
   expect_found(
-      "domain 5: 1 watches of 16 bytes, 0 transactions of 0 and a queue of 10 are accounted, it "
-      "has "
-      "1 of 16, 0 of 0 and 0");
+      "domain 5: accounting mismatch: recorded watches 1 (16 bytes), transactions 0 (0 bytes), "
+      "queue 10 bytes; actual 1 (16 bytes), 0 (0 bytes), 0 bytes");
   guest.account->add_queued(-10);
   check();
 }

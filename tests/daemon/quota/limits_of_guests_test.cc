@@ -198,7 +198,7 @@ TEST_F(QuotaTest, SoftMemory_G6_OnlyWarns) {
   EXPECT_EQ(write(guest, "a", std::string(900, 'x')), "OK");
   EXPECT_THAT(observer.warnings, IsEmpty());
   EXPECT_EQ(write(guest, "b", std::string(900, 'x')), "OK");
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 uses")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 is using")));
 }
 
 TEST_F(QuotaTest, G1_SocketsAndPrivilegedRingsAreUnlimited) {
@@ -258,7 +258,7 @@ TEST_F(QuotaTest, Log_G6_AFloodOfRefusalsIsOneLineIn10Seconds) {
   set_quota(5, "watches", 1);
   EXPECT_EQ(watch(guest, "w", "1"), "OK");
   for (int i = 0; i < 500; ++i) EXPECT_EQ(watch(guest, "w", "2"), "ENOSPC");
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("limit of watches (1)")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("watches quota (limit 1)")));
   EXPECT_EQ(level(guest, Quota::kWatches).refused, 500U);
 }
 

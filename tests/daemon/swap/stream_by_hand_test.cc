@@ -39,7 +39,7 @@ TEST_F(StreamByHand, H8_AWrongDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
   EXPECT_EQ(three.reply().req_id, 9U);
   EXPECT_EQ(three.call(support::kRead, zstrings({"half"})).payload, "whole");
   EXPECT_TRUE(says("the event channels are bound anew: descriptor " + std::to_string(in.get()) +
-                   " is no event-channel device"));
+                   " is not an event-channel device"));
 }
 
 TEST_F(StreamByHand, H8_AMissingDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
