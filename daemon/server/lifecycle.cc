@@ -15,7 +15,7 @@ using protocol::Error;
 
 namespace {
 
-/// The reply to an INTRODUCE whose ring cannot be attached.
+/// Returns the error reply for an INTRODUCE whose ring cannot be attached.
 Error introduce_error(const AttachError& error) {
   return error.code == ENOSPC ? Error::kNospc : Error::kInval;
 }
@@ -39,7 +39,7 @@ Lifecycle::Result<void> Lifecycle::record_step(const store::StateChange& change)
   return server_.record_state(change, Server::Completes::kStep);
 }
 
-// --- who is known ------------------------------------------------------------
+// --- domain discovery --------------------------------------------------------
 
 void Lifecycle::warn(Repeated kind, std::string_view sentence) {
   const auto line =
@@ -67,7 +67,7 @@ Lifecycle::Result<const Domain*> Lifecycle::know(DomId domid, Check check) {
   }
   if (domain != nullptr) {
     if (!dead_.contains(domid) && confirm_identity(info)) return domain;
-    // F8: another life has this domid. The old one goes first, or the new one would inherit.
+    // F8: the domid was reused. Remove the old instance first, so the new one inherits nothing.
     rings_.detach(domid);
     if (const auto gone = destroy(domid, "died"); !gone) {
       dead_.insert(domid);
@@ -81,11 +81,13 @@ Lifecycle::Result<const Domain*> Lifecycle::make(const DomainInfo& info) {
   store::DomainKnown known{
       .domid = info.domid, .incarnation = 0, .handle = info.handle, .unique_id = info.unique_id};
   if (with_xen() && !domains_.permanent(info.domid)) {
-    // Not Xen's unique id: a domain that is released and introduced again is a new incarnation.
+    // Xen's unique id cannot be used here, because a domain that is released and introduced again
+    // must get a new incarnation.
     known.incarnation = server_.journal().last_seq() + 1;
   }
   if (const auto kept = record_step(known); !kept) return tl::unexpected(kept.error());
-  // What was configured may differ after a restart; what was set at run time must not.
+  // Copy the global quotas that were set at run time to the domain, so that they survive a restart.
+  // Quotas from the configuration are not copied, because they may change across a restart.
   const auto& set = domains_.state().global_quotas;
   for (const auto& quota : config::quota_infos()) {
     const auto value = set.find(std::string(quota.name));
@@ -152,7 +154,8 @@ Connection* Lifecycle::connection_of(const Domain& domain) const {
   return domain.introduced ? server_.find_connection(domain.connection) : nullptr;
 }
 
-/// F3. The ring may have been frozen: this revives it (A18).
+/// Handles INTRODUCE for a domain that is already introduced (F3). This also re-enables a disabled
+/// ring (A18).
 Lifecycle::Result<void> Lifecycle::introduce_again(DomId domid, std::uint64_t gfn,
                                                    Port remote_port) {
   const Domain& domain = *domains_.find(domid);
@@ -166,7 +169,7 @@ Lifecycle::Result<void> Lifecycle::introduce_again(DomId domid, std::uint64_t gf
   if (connection == nullptr || connection->unattached) {
     return introduce_waiting(domid, gfn, remote_port);
   }
-  // The reset that follows is what completes the request.
+  // This record is only a step: the ring reset below completes the request.
   const auto kept = record_step(store::DomainIntroduced{.domid = domid,
                                                         .incarnation = domain.incarnation,
                                                         .connection = domain.connection,
@@ -179,7 +182,7 @@ Lifecycle::Result<void> Lifecycle::introduce_again(DomId domid, std::uint64_t gf
   return {};
 }
 
-/// The same for one whose ring could not be attached since the restart.
+/// Like reintroduce(), for a domain whose ring could not be attached since the restart.
 Lifecycle::Result<void> Lifecycle::introduce_waiting(DomId domid, std::uint64_t gfn,
                                                      Port remote_port) {
   if (!unattached_.contains(domid)) return tl::unexpected(Error::kInval);
@@ -294,7 +297,7 @@ Lifecycle::Result<void> Lifecycle::set_target(DomId domid, DomId target) {
   for (const DomId one : {domid, target}) {
     if (!domains_.introduced(one)) return tl::unexpected(Error::kNoent);
   }
-  // Nobody acts for dom0, and dom0 needs to act for nobody.
+  // A permanent domain such as dom0 can neither be a target nor have one.
   if (domains_.permanent(domid) || domains_.permanent(target)) return tl::unexpected(Error::kInval);
   for (const DomId one : {domid, target}) {
     if (connection_of(*domains_.find(one)) == nullptr) return tl::unexpected(Error::kInval);

@@ -1,6 +1,9 @@
-// Life and death of domains: known, introduced, shut down, gone (conformance B14..B20, F1..F14).
-// Handlers, Xen's notifications and a restart change Domains, rings and the tree through this
-// class. Each change is recorded before it takes effect, except those of Server::record_fact().
+// Manages the domain lifecycle: discovery, introduction, shutdown and destruction (conformance
+// B14..B20, F1..F14).
+//
+// Request handlers, Xen notifications and start-up recovery all use this class to update Domains,
+// the rings and the tree. Each change is written to the journal before it takes effect, except for
+// changes made through Server::force_record_state().
 #pragma once
 
 #include <cassert>
@@ -29,124 +32,136 @@ namespace vxs::daemon {
 class Server;
 
 struct LifecycleOptions {
-  /// -K: nodes of a dead domain go to the control domain instead of being removed.
+  /// -K: give a dead domain's nodes to the control domain instead of removing them.
   bool keep_orphans = false;
-  /// Where the control domain is not the store domain: the port of its ring, unless the ring's page
-  /// says it (A23). 0: not known.
+  /// The event channel port of the control domain's ring, if the control domain is not the store
+  /// domain. A port in the ring page takes precedence (A23). 0 if unknown.
   Port control_port = 0;
 };
 
-/// One thread. Errors of requests are the wire's; kNospc and kIo say that the journal could not
-/// take a record, and then what the record says did not happen.
+/// Main thread only. Methods that implement requests return wire protocol errors. Any of them can
+/// fail with kNospc or kIo if the journal rejects a record, in which case the change that the
+/// record describes is not applied.
 class Lifecycle {
  public:
   template <class T>
   using Result = tl::expected<T, protocol::Error>;
 
-  /// Without Xen `hypervisor` is nullptr: every ordinary domid is then known, with incarnation 0
-  /// (docs/architecture.md, "Domains and rings"). All references outlive this object.
+  /// `hypervisor` is nullptr when running without Xen. Every non-reserved domid is then assumed to
+  /// exist, with incarnation 0 (docs/architecture.md, "Domains and rings"). All references must
+  /// outlive this object.
   Lifecycle(Server& server, Domains& domains, Hypervisor* hypervisor, Rings& rings,
             LifecycleOptions options);
 
   [[nodiscard]] bool with_xen() const noexcept { return hypervisor_ != nullptr; }
-  /// Complete.
+  /// Returns the node index, after finishing it if it is still being built.
   [[nodiscard]] const NodeIndex& nodes();
-  /// Some of what a restart left undone: call it now and then, until it says true.
+  /// Builds the next part of the node index after a restart. Call this periodically until it
+  /// returns true.
   bool build_index();
 
   // --- requests ----------------------------------------------------------------
-  /// Whether Xen is asked if a known domain still is the one it was.
+  /// Whether to check with Xen that a known domain still exists and that its domid was not reused.
   enum class Check : std::uint8_t { kNo, kYes };
-  /// The domain, made and recorded if Xen knows it and we do not (F1). Errors: kNoent if it does
-  /// not exist.
+  /// Returns the domain. If it exists in Xen but is not known yet, adds it and records it in the
+  /// journal (F1). Fails with kNoent if the domain does not exist.
   [[nodiscard]] Result<const Domain*> know(DomId domid, Check check);
-  /// The incarnation a permission entry set now is about (B8.4); kNoent: there is no such domain.
+  /// Returns the incarnation to store in a new permission entry for `domid` (B8.4). Fails with
+  /// kNoent if the domain does not exist.
   [[nodiscard]] Result<Incarnation> life_of(DomId domid, Check check);
-  /// B14, F2, F3, F5. Errors: kInval when there is no such domain, page or port; kNospc also when
-  /// no connection slot or event channel is free.
+  /// Implements INTRODUCE (B14, F2, F3, F5). Fails with kInval if the domain, ring page or port
+  /// does not exist, and with kNospc if no connection slot or event channel is free.
   [[nodiscard]] Result<void> introduce(DomId domid, std::uint64_t gfn, Port remote_port);
-  /// B15, F6. REQUIRES: not permanent. Error: kNoent if it is not introduced.
+  /// Implements RELEASE (B15, F6). Fails with kNoent if the domain is not introduced.
+  /// REQUIRES: the domain is not permanent.
   [[nodiscard]] Result<void> release(DomId domid);
-  /// B15, F13. Error: kNoent if it is not introduced.
+  /// Implements RESUME (B15, F13). Fails with kNoent if the domain is not introduced.
   [[nodiscard]] Result<void> resume(DomId domid);
-  /// B16, F11. Errors: kNoent if one is not introduced; kInval if one is permanent or without ring.
+  /// Implements SET_TARGET (B16, F11). Fails with kNoent if either domain is not introduced, and
+  /// with kInval if either is permanent or has no ring.
   [[nodiscard]] Result<void> set_target(DomId domid, DomId target);
-  /// B20, without the checks of the request.
+  /// Implements SET_FEATURE (B20). The caller validates the request.
   [[nodiscard]] Result<void> set_features(DomId domid, std::uint32_t features);
-  /// B22; without a domid: the global value.
+  /// Implements SET_QUOTA (B22). Sets the global value if `domid` is empty.
   [[nodiscard]] Result<void> set_quota(std::optional<DomId> domid, config::Quota quota,
                                        std::uint32_t value);
-  /// The configuration was read again and has another value: Domains::configure().
+  /// Applies a quota value that changed in a configuration reload. See Domains::configure().
   [[nodiscard]] Result<void> configure_quota(config::Quota quota, std::uint32_t value);
-  /// -K, from now on.
+  /// Changes the -K setting for future clean-ups.
   void keep_orphans(bool keep) noexcept { options_.keep_orphans = keep; }
 
   // --- rings and Xen -----------------------------------------------------------
-  /// Compares the known domains with `now`, Xen's list of all, by ascending domid (F7..F10).
+  /// Compares the known domains with Xen's list of all domains, and handles shutdowns and destroyed
+  /// domains (F7..F10). `domain_list` must be sorted by domid.
   void scan(std::span<const DomainInfo> now);
-  /// The same after asking Xen; an answer that does not come is asked for again.
+  /// Fetches the domain list from Xen and calls scan(). If the query fails, retry() repeats it.
   void scan_now();
   /// Records the handles that have changed. Xen does not signal such a change, and after a full
   /// restart the recorded handle is all that identifies a domain.
   void refresh_handles();
-  /// Calls refresh_handles() every few seconds. Call it from a timer that runs anyway.
+  /// Calls refresh_handles() at most once every two seconds. Call this from an existing timer.
   void refresh_handles_if_due();
-  /// Whether dead domains are left that clean_up_some() can go on with.
+  /// Whether clean_up_batch() has more work to do and can make progress.
   [[nodiscard]] bool cleans_up() const noexcept { return cleans_up_; }
-  /// Cleans up after dead domains, some hundred nodes at a time. In each pass of the loop while
-  /// cleans_up().
+  /// Cleans up after dead domains, a few hundred nodes per call. Call this in every loop iteration
+  /// while cleanup_pending() is true.
   void clean_up_some();
-  /// Tries again what the journal or Xen refused. Cheap when nothing waits.
+  /// Retries operations that failed because of a journal or Xen error. Cheap if there are none.
   void retry();
 
-  // --- restarts ----------------------------------------------------------------
-  /// Attaches the store domain's own ring; an errno where that cannot be done now. Called until it
-  /// can, as long as this object lives.
+  // --- recovery ----------------------------------------------------------------
+  /// Attaches a host ring (the ring of the store domain or the control domain) and returns its
+  /// remote port, or an errno on failure. It is retried until it succeeds, so it must remain
+  /// callable for the lifetime of this object.
   using AttachOwn = std::function<HypervisorResult<Port>()>;
-  /// Call it once, at start. Serves the store domain's own ring and, in a split store, the control
-  /// domain's, because these are never introduced. Then serves the rings of all domains that are
-  /// still the same, with the watches they had. A running domain that is not in the state becomes
-  /// known again if the tree names its handle. Without Xen: quotas and features only.
+  /// Restores the domains after a restart. Call this once, at start-up.
+  ///
+  /// Serves the store domain's ring first and, if the control domain is a separate domain, its ring
+  /// too, because no toolstack introduces them. Then resumes the rings and watches of all domains
+  /// whose identity is confirmed. A running domain that is missing from the recovered state is
+  /// adopted if its handle matches the one in the tree. Without Xen, only quotas and features are
+  /// restored.
   void recover(std::span<const DomainInfo> now, const AttachOwn& attach_own);
   /// Unbinds the inherited event channels that are no longer needed. A ring that waits to be
   /// attached keeps its channel, as proof of its domain's identity.
   void drop_unclaimed_channels() { hypervisor_->drop_unclaimed(unattached_); }
-  /// Cleans up after the domains that recover() found gone, and removes the nodes of unknown
-  /// domains, with a line in the log for each. Call it before the first request, and after all
-  /// connections were resumed, so that they get the events.
+  /// Cleans up after the domains that recover() found to be dead, and removes the nodes of unknown
+  /// domains, logging each domain. Call this before the first request but after all connections
+  /// have been resumed, so that they receive the watch events.
   void clean_up_dead_domains();
-  /// Running domains whose rings could not be attached since the restart.
+  /// Returns the running domains whose rings could not be attached since the restart.
   [[nodiscard]] const std::set<DomId>& unattached() const noexcept { return unattached_; }
 
-  // --- the Server's side -------------------------------------------------------
-  /// The head got a commit. REQUIRES: with Xen; else nobody dies whose nodes are to be found.
+  // --- called by Server --------------------------------------------------------
+  /// Updates the node index after a commit.
+  /// REQUIRES: has_xen(). Without Xen no domain can die, so the index is not maintained.
   void committed(std::span<const store::Change> changes) {
     assert(with_xen());
     nodes_.apply(changes);
   }
 
  private:
-  /// Records a change and carries it out. The request being handled, if there is one, is done with
-  /// it.
+  /// Writes a change to the journal and applies it. The record completes the current request, if
+  /// any.
   [[nodiscard]] Result<void> record(const store::StateChange& change);
-  /// The same for a change after which the request still has to be done.
+  /// Like record(), for an intermediate step that does not complete the current request.
   [[nodiscard]] Result<void> record_step(const store::StateChange& change);
   [[nodiscard]] Result<const Domain*> make(const DomainInfo& info);
-  /// Kinds of log lines that a client can cause without end, for example by naming any domain in
-  /// permissions. One line of each kind is written in ten seconds, for all domains together.
+  /// Warnings that a client can trigger without limit, for example by naming arbitrary domains in
+  /// permission lists. Each kind is logged at most once every ten seconds, across all domains.
   enum class Repeated : std::uint8_t { kNoAnswer, kNoList, kNoXen };
   void warn(Repeated kind, std::string_view sentence);
   /// Returns whether the live domain `info` is the known domain with that domid. Records a changed
   /// handle if it is, and logs the reason if it is not.
   [[nodiscard]] bool confirm_identity(const DomainInfo& info);
-  /// The decision of confirm_identity(), without its effects.
+  /// The decision behind confirm_identity(). identify() neither records nor logs it.
   enum class Identity : std::uint8_t { kSame, kOtherUniqueId, kOtherRing, kOtherHandle };
   [[nodiscard]] Identity identify(const Domain& domain, const DomainInfo& info);
-  /// Records the handle, and a unique id that the state lacks, if either is new.
+  /// Records the domain's handle if it has changed, and its unique id if none was recorded before.
   void record_identity(const Domain& domain, const DomainInfo& info);
 
-  /// Records a shutdown and fires "@releaseDomain/<domid>". The caller fires the bare event if this
-  /// returns true.
+  /// Records a shutdown and fires "@releaseDomain/<domid>". If this returns true, the caller must
+  /// also fire "@releaseDomain".
   [[nodiscard]] bool announce_shutdown(const DomainInfo& info);
   /// The state of a domain, compared with the last shutdown that was announced.
   struct SinceShutdown {
@@ -160,8 +175,8 @@ class Lifecycle {
   /// Returns whether a second INTRODUCE of a domain that has resumed only ends a cancelled suspend.
   [[nodiscard]] bool cancels_suspend(DomId domid, Port remote_port);
 
-  /// The connection of a domain's ring; nullptr: it is not introduced, or was dead at the restart.
-  /// The ring may be unattached (Connection::unattached).
+  /// Returns the connection of the domain's ring, or nullptr if the domain is not introduced or was
+  /// already dead at the restart. The ring may be unattached (Connection::unattached).
   [[nodiscard]] Connection* connection_of(const Domain& domain) const;
   [[nodiscard]] Result<void> introduce_again(DomId domid, std::uint64_t gfn, Port remote_port);
   [[nodiscard]] Result<void> introduce_waiting(DomId domid, std::uint64_t gfn, Port remote_port);
@@ -169,47 +184,51 @@ class Lifecycle {
   Connection& open_connection(DomId domid, Rings::Begin begin);
   /// Serves the attached ring of an introduced domain.
   void connect(DomId domid, Rings::Begin begin);
-  /// Queues the events of a domain whose ring cannot be attached yet. May be called repeatedly.
+  /// Marks a ring that cannot be attached yet for retry, and queues its watch events in the
+  /// meantime. May be called repeatedly.
   void keep_waiting(DomId domid);
   enum class Reattached : std::uint8_t { kYes, kNotYet, kDomainGone };
   /// Checks the identity of an introduced domain, and resumes its ring.
   [[nodiscard]] Reattached reattach(DomId domid);
-  /// Serves the ring of an introduced domain again, now or as soon as it can be attached. Returns
-  /// false if the domain is gone.
+  /// Resumes the ring of an introduced domain, or schedules a retry if it cannot be attached yet.
+  /// Returns false if the domain no longer exists.
   [[nodiscard]] bool serve_again(DomId domid);
-  /// Attaches what could not be attached before.
+  /// Calls retry_attach() for every unattached ring, at most once per second.
   void attach_waiting();
-  /// One of them. False: it still cannot be attached, or the domain is gone.
+  /// Returns false if the ring still cannot be attached or the domain no longer exists.
   [[nodiscard]] bool attach_again(DomId domid);
   /// Gives the connection of a stub domain the rights of its target.
   void apply_target(DomId domid);
-  /// The limits of its account are those of the state.
+  /// Copies the domain's quotas from the recorded state to its account.
   void apply_quotas(DomId domid);
 
-  /// The end of a life: nodes, permissions, targets, record, ring, event (F9). If the journal
-  /// refuses, what is not done stays to be done.
+  /// Removes a domain (F9): cleans up its nodes and permission entries, clears the stub domain
+  /// targets that refer to it, records the removal, detaches the ring and fires the release events.
+  /// `reason` goes into the commit message. If the journal rejects a record, the remaining steps
+  /// are left for another call.
   [[nodiscard]] Result<void> destroy(DomId domid, std::string_view how,
                                      bool completes_request = false);
-  /// Treats the domain as dead even if the journal has no record of that yet. The domain is no
-  /// longer served, and clean_up_some() does the rest.
+  /// Stops serving a domain immediately, even though the journal has no record of its destruction
+  /// yet. clean_up_batch() does the rest.
   void die(DomId domid);
-  /// Removes the nodes of `domid` and takes it out of all lists: of nodes that it did not own, of
-  /// `most` at once. Returns whether that was all.
+  /// Removes the nodes that `domid` owns, and removes `domid` from the permission lists of up to
+  /// `max_unowned` other nodes. Returns true if no nodes remain to be cleaned.
   [[nodiscard]] Result<bool> clean_nodes(DomId domid, std::string_view how,
                                          std::size_t most = ~std::size_t{0});
-  /// Removes the nodes of owners that neither the state nor know_again() knows, with a line in the
-  /// log for each.
+  /// Removes the nodes of owners that are not in the recovered state and were not adopted by
+  /// adopt_unknown_domains(). Logs a warning for each owner.
   void clean_up_unknown_domains();
-  /// The event "@name", or "@name/<domid>" (D18).
+  /// Fires the special event "@name", or "@name/<domid>" if `domid` is given (D18).
   void fire(std::string_view name, std::optional<DomId> domid = {});
 
-  /// Domains that run and are not in the state, since the journal was lost or a daemon without Xen
-  /// forgot them: each keeps its nodes if they show that it is their owner, and its ring is served.
+  /// Adopts running domains that are missing from the recovered state, because the journal was lost
+  /// or a daemon running without Xen dropped them. If the tree shows that such a domain is the
+  /// owner of its nodes, it keeps them and its ring is served.
   void know_again(std::span<const DomainInfo> now);
-  /// A domain that is served always: its ring goes on where it was, or as soon as it can be
-  /// attached. `cannot` says what it means that it has none.
+  /// Resumes the ring of the store domain or the control domain, or schedules a retry if it cannot
+  /// be attached yet. `consequence` describes the effect of that failure, for the log.
   void recover_served(DomId domid, std::string_view cannot);
-  /// Its ring is attached.
+  /// Starts serving a host ring that has been attached.
   void connect_served(DomId domid, Port port);
   [[nodiscard]] HypervisorResult<Port> attach_control();
 
@@ -219,20 +238,20 @@ class Lifecycle {
   Rings& rings_;
   LifecycleOptions options_;
   NodeIndex nodes_;
-  std::set<DomId> dead_;  ///< to be cleaned up after, as soon as the journal can take it
+  std::set<DomId> dead_;  ///< dead domains to clean up once the journal accepts records
   bool cleans_up_ = false;
   /// The reason of each domain's last announced shutdown, until the next RESUME or INTRODUCE.
   std::map<DomId, std::uint8_t> shutdown_reasons_;
-  std::set<DomId> unattached_;  ///< alive, but their rings could not be attached at the restart
-  std::map<DomId, AttachOwn> attach_served_;  ///< of domains that are never introduced
+  /// running domains whose rings could not be attached after the restart
+  std::set<DomId> unattached_;
+  std::map<DomId, AttachOwn> attach_served_;  ///< for domains that no toolstack introduces
   std::int64_t attach_due_us_ = 0;
-  logging::RateLimiter limiter_;  ///< of warn()
-  bool scan_due_ = false;         ///< what Xen said last was not all carried out
+  logging::RateLimiter limiter_;  ///< used by warn()
+  bool scan_due_ = false;         ///< the last scan failed or was not fully applied
   /// Every VIRQ_DOM_EXC that was handled so far has been followed by a complete scan().
   bool scanned_ = false;
   std::int64_t handles_due_us_ = 0;
-  bool unknown_domains_due_ =
-      false;  ///< the journal did not take all of clean_up_unknown_domains()
+  bool unknown_domains_due_ = false;  ///< a journal error interrupted clean_up_unknown_domains()
 };
 
 }  // namespace vxs::daemon

@@ -1,4 +1,4 @@
-// How domains end: what Xen says of them, and what is cleaned up.
+// Lifecycle methods that detect shut-down and destroyed domains and clean up after them.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -16,15 +16,16 @@ using protocol::PermEntry;
 using store::Change;
 using store::ChangeKind;
 
-/// Usually all is one commit. Other guests may have named a domain in very many lists, and a record
-/// has to fit the journal, whose budget may be 4 MiB.
+/// The size at which a clean-up is split into several commits. One commit usually suffices, but
+/// other guests can name a domain in a very large number of permission lists, and each record must
+/// fit in the journal, whose size limit can be as low as 4 MiB.
 constexpr std::size_t kMaxCommitBytes = std::size_t{1} << 20;
 constexpr std::size_t kBytesPerChange = 64;
-/// Guests may die together: after so many nodes others are served first.
+/// Nodes per clean-up batch, so that clients are still served when many guests die at once.
 constexpr std::uint64_t kNodesAtOnce = 500;
 constexpr std::string_view kDied = "died";
 
-/// Byte order with '/' before everything, so that a subtree is a range.
+/// Compares paths bytewise with '/' sorted first, so that every subtree is a contiguous range.
 bool tree_order(std::string_view a, std::string_view b) {
   const auto [x, y] = std::mismatch(a.begin(), a.end(), b.begin(), b.end());
   if (x == a.end() || y == b.end()) return y != b.end();
@@ -36,7 +37,8 @@ bool is_below(std::string_view path, std::string_view root) {
   return path.size() > root.size() && path[root.size()] == '/' && path.starts_with(root);
 }
 
-/// The list without `domid`; an owner's place is taken by `heir`.
+/// Returns `perms` without the entries for `domid`. If `domid` is the owner, `new_owner` replaces
+/// it.
 std::vector<PermEntry> without(const store::PermSet& perms, DomId domid, DomId heir) {
   std::vector<PermEntry> kept;
   for (const auto& entry : perms.entries()) {
@@ -58,8 +60,9 @@ Lifecycle::Result<bool> Lifecycle::clean_nodes(DomId domid, std::string_view how
     std::string path;
     store::PermRef perms;
   };
-  // What it owned goes together, since a removed node takes those below with it. Of the others the
-  // first ones in the tree go: a record is short if its paths begin alike.
+  // All owned nodes are handled in one batch, because removing a node also removes its descendants.
+  // Of the other nodes, take the first ones in tree order: paths with common prefixes make the
+  // record smaller.
   auto named = nodes().named(domid);
   const auto others = std::partition(named.begin(), named.end(), [domid](const auto& node) {
     return node.perms->owner() == domid;
@@ -76,7 +79,8 @@ Lifecycle::Result<bool> Lifecycle::clean_nodes(DomId domid, std::string_view how
   std::sort(touched.begin(), touched.end(),
             [](const Touched& a, const Touched& b) { return tree_order(a.path, b.path); });
 
-  // Removed subtrees first, an event for each; then, without events, the lists that stay (F9).
+  // Remove the owned subtrees first, firing an event for each. Then update the permission lists of
+  // the remaining nodes without firing events (F9).
   std::vector<Change> removed;
   std::vector<Change> changed;
   for (const auto& node : touched) {
@@ -117,7 +121,7 @@ Lifecycle::Result<void> Lifecycle::destroy(DomId domid, std::string_view how,
                                            bool completes_request) {
   const Domain& domain = *domains_.find(domid);
   Connection* const connection = connection_of(domain);
-  // F6: it does not hear of its own clean-up.
+  // F6: the domain must not receive the events of its own clean-up.
   const bool got_events = connection != nullptr && connection->gets_events;
   if (connection != nullptr) connection->gets_events = false;
   Result<void> done;
@@ -149,9 +153,9 @@ Lifecycle::Result<void> Lifecycle::destroy(DomId domid, std::string_view how,
 }
 
 void Lifecycle::die(DomId domid) {
-  rings_.detach(domid);  // a page that stays mapped would keep a zombie
+  rings_.detach(domid);  // a mapped page would keep the domain around as a zombie
   if (Connection* const connection = connection_of(*domains_.find(domid))) {
-    // Even if the journal refuses the rest: nobody reads what is for it.
+    // Discard the output now, even if the journal rejects the clean-up: it will never be read.
     connection->gets_events = false;
     connection->outbox.clear();
   }
@@ -159,7 +163,7 @@ void Lifecycle::die(DomId domid) {
 }
 
 void Lifecycle::clean_up_some() {
-  // After a restart the index may not be complete.
+  // The node index may still be incomplete after a restart.
   cleans_up_ = !dead_.empty() && !build_index();
   if (cleans_up_) return;
   std::uint64_t nodes = 0;
@@ -169,13 +173,14 @@ void Lifecycle::clean_up_some() {
       dead_.erase(domid);
       continue;
     }
-    // Others may have named it in very many lists. One that no node names costs a record too.
+    // Charge one unit for each node that refers to the domain, which can be very many, plus one for
+    // the record that even a domain without nodes needs.
     nodes += 1 + nodes_.named(domid).size();
     const auto cleaned = clean_nodes(domid, kDied, kNodesAtOnce);
     cleans_up_ = cleaned.has_value();
     if (cleaned && !*cleaned) return;
     if (cleaned) cleans_up_ = destroy(domid, kDied).has_value();
-    if (!cleans_up_) return;  // retry() tries again
+    if (!cleans_up_) return;  // retry() resumes the clean-up
   }
   cleans_up_ = !dead_.empty();
 }
@@ -221,7 +226,7 @@ void Lifecycle::fire(std::string_view name, std::optional<DomId> domid) {
 void Lifecycle::scan(std::span<const DomainInfo> now) {
   scan_due_ = false;
   scanned_ = false;
-  // Both are in the order of domids. Of most there is nothing new.
+  // Walk both lists in parallel, as both are sorted by domid. Most domains are unchanged.
   std::vector<DomId> dead;
   std::vector<DomainInfo> changed;
   auto info = now.begin();
@@ -246,7 +251,7 @@ void Lifecycle::scan(std::span<const DomainInfo> now) {
       scan_due_ = true;
     }
   }
-  if (told) fire("@releaseDomain");  // D18: one for all that shut down
+  if (told) fire("@releaseDomain");  // D18: one event for all shutdowns in this scan
 }
 
 void Lifecycle::scan_now() {

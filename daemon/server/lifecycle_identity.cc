@@ -1,5 +1,5 @@
-// Decides whether the domain that has a domid now is the one that the state knows (F8). See
-// docs/architecture.md, "Domain identity".
+// Lifecycle methods that decide whether a running domain is the recorded domain or a new one that
+// reuses its domid (F8). See docs/architecture.md, "Domain identity".
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -14,12 +14,12 @@ namespace vxs::daemon {
 
 Lifecycle::Identity Lifecycle::identify(const Domain& domain, const DomainInfo& info) {
   // Xen does not free a domid while one of the domain's pages is mapped. An attached ring is
-  // mapped, even if it is frozen.
+  // mapped, even if it is disabled.
   const Connection* const connection = connection_of(domain);
   if (connection != nullptr && !connection->unattached) return Identity::kSame;
   if (domain.unique_id != 0) {
     std::uint64_t unique_id = info.unique_id;
-    if (unique_id == 0) {  // the list of all domains has none
+    if (unique_id == 0) {  // Xen's list of all domains does not include unique ids
       const auto one = hypervisor_->domain(info.domid);
       if (one && *one) unique_id = (*one)->unique_id;
     }
@@ -95,7 +95,7 @@ void Lifecycle::refresh_handles() {
     const Domain* domain = domains_.find(info.domid);
     if (domain == nullptr || domain->handle == info.handle) continue;
     if (info.dying || domains_.permanent(info.domid) || dead_.contains(info.domid)) continue;
-    // A domain that was replaced is left to scan(), which its predecessor's VIRQ triggers.
+    // If the domid was reused, leave it to scan(), which the old domain's VIRQ_DOM_EXC triggers.
     if (identify(*domain, info) == Identity::kSame) record_identity(*domain, info);
   }
 }

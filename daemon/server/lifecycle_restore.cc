@@ -1,4 +1,5 @@
-// What a restart makes of the domains in the state: whose ring is served again, and who is gone.
+// Lifecycle methods for recovery after a restart: they resume the rings of the domains that are
+// still running, and identify the domains that died.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,8 +13,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// The life of `domid` that its home in the tree is about; 0: none. Toolstacks name the domain
-/// there, as the owner or as a reader.
+/// Returns the incarnation of `domid` in the permission list of /local/domain/<domid>, or 0 if
+/// there is none. Toolstacks list the domain there as either the owner or a reader.
 Incarnation life_in_home(const store::Tree& tree, DomId domid) {
   const store::Node* const home = tree.find(fmt::format("/local/domain/{}", domid));
   if (home == nullptr) return 0;
@@ -58,7 +59,8 @@ void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach
           fmt::format("domain {} is not what it was before the restart: cleaning up", domid));
       dead_.insert(domid);
     } else if (domain.shutdown_seen) {
-      // The state has no reason. Assume the only one after which a ring must be preserved.
+      // The shutdown reason is not part of the recovered state. Assume a suspend, the only reason
+      // after which the ring must be preserved.
       shutdown_reasons_[domid] = kShutdownSuspend;
     }
   }
@@ -75,7 +77,7 @@ void Lifecycle::know_again(std::span<const DomainInfo> now) {
     }
     const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
     const Incarnation life = life_in_home(tree, info.domid);
-    // An inherited channel is no proof here: the tree may be older than the domain.
+    // An inherited event channel proves nothing here, because the tree may predate the domain.
     if (nodes.handle != info.handle || life == 0) continue;
     if (rings_.was_replaced(info.domid, nodes.port)) continue;
     ++count;
@@ -109,7 +111,8 @@ const NodeIndex& Lifecycle::nodes() {
 }
 
 bool Lifecycle::build_index() {
-  // A few milliseconds, and a minute at most in all.
+  // Each call takes a few milliseconds. The batch grows with the tree, so that the whole index is
+  // built within a minute.
   constexpr std::size_t kNodes = 4096;
   constexpr std::size_t kTurns = 64;
   const store::Tree& head = server_.head().tree();
@@ -162,7 +165,7 @@ bool Lifecycle::serve_again(DomId domid) {
 
 void Lifecycle::keep_waiting(DomId domid) {
   unattached_.insert(domid);
-  if (!domains_.find(domid)->introduced) return;  // a host ring that was never served
+  if (!domains_.find(domid)->introduced) return;  // a host ring that has never been served
   Connection& connection = open_connection(domid, Rings::Begin::kResumed);
   connection.unattached = true;
   rings_.keep_waiting(domid, connection);
@@ -192,7 +195,8 @@ void Lifecycle::attach_waiting() {
   drop_unclaimed_channels();
 }
 
-/// What it was bound to last, else what INTRODUCE would bind.
+/// Attaches the control domain's ring on its last recorded port. If that fails, chooses the port as
+/// INTRODUCE would.
 HypervisorResult<Port> Lifecycle::attach_control() {
   const DomId control = domains_.control_domid();
   const Domain& domain = *domains_.find(control);

@@ -11,21 +11,22 @@ namespace {
 
 using protocol::Error;
 
-// The C daemon's words, which scripts may look for (H4).
+// These replies match C xenstored exactly, because scripts may depend on them (H4).
 constexpr const char* kNotAccessible = "File not accessible.";
 constexpr const char* kNotExecutable = "File not executable.";
 constexpr const char* kActiveAlready = "live-update session already active.";
 constexpr const char* kNoneOfYours = "Not in live-update session.";
 constexpr const char* kNoneActive = "No live-update session active.";
 
-/// The number at the beginning of a text, as atoi() has it.
+/// Parses the number at the start of `text`. Like atoi(), returns 0 if there is none.
 std::uint32_t leading_number(std::string_view text) {
   std::uint32_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   return error == std::errc() ? value : 0;
 }
 
-/// A client that oxenstored told to ask again has no session with us.
+/// Returns whether `outcome` is the reply to this `-s`. A client that is retrying an update started
+/// by oxenstored has no session in this process.
 bool is_for(const LiveUpdate::Outcome& outcome, const Connection& requester, bool has_session) {
   if (outcome.connection == 0) return !has_session;
   return outcome.connection == requester.id() && outcome.ordinal == requester.ordinal;
@@ -57,7 +58,7 @@ ControlResult LiveUpdate::set_file(const Connection& requester, std::string_view
       break;
   }
   if (draft_) return kActiveAlready;
-  connection_ended(0);  // whoever waited for an outcome that is for nobody in particular is gone
+  connection_ended(0);  // discard an unclaimed outcome that is not tied to a connection
   draft_ = Draft{.connection = requester.id(), .file = std::move(name), .command_line = {}};
   return "OK";
 }
@@ -103,7 +104,7 @@ std::optional<ControlResult> LiveUpdate::start(Connection& requester,
       return tl::unexpected(Error::kInval);
     }
   }
-  // The session goes on, as it does in the C daemon.
+  // The session stays open after this error, as in C xenstored.
   if (order.version && (*order.version < 1 || *order.version > 2)) return kVersionNotSupported;
   if (auto begun = host_->begin(order); !begun) {
     draft_.reset();

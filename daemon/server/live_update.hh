@@ -1,10 +1,10 @@
-// CONTROL live-update: the session of conformance H4 and H5, without what an update does to
-// processes, which is the UpdateHost's.
+// Implements the CONTROL live-update session (conformance H4, H5). The update itself, which
+// replaces the process, is left to an UpdateHost.
 //
-//   -f FILE          begins the session, which is bound to this connection
-//   -c WORDS         the new program's command line
-//   -s [-t S] [-F] [-v N]   starts; answered when it is over, by this process or the next one
-//   -a               gives it up
+//   -f FILE                 open a session, bound to this connection
+//   -c ARGS                 set the new binary's command line
+//   -s [-t S] [-F] [-v N]   start the update; the old or the new daemon replies when it ends
+//   -a                      abort the session
 #pragma once
 
 #include <cstdint>
@@ -21,58 +21,62 @@ namespace vxs::daemon {
 class Connection;
 class Server;
 
-/// What `-s` asks for.
+/// The parameters of a live update, as of the `-s` request.
 struct UpdateOrder {
-  ConnectionId connection = 0;                ///< the requester's
-  std::uint64_t ordinal = 0;                  ///< of its `-s`
+  ConnectionId connection = 0;                ///< the connection that sent `-s`
+  std::uint64_t ordinal = 0;                  ///< the request number of `-s` on that connection
   std::string file;                           ///< -f
-  std::optional<std::string> command_line{};  ///< -c: words separated by white space
-  std::uint32_t timeout_s = 60;               ///< -t: how long open transactions are waited for
-  bool force = false;                         ///< -F: then they are lost
-  std::optional<std::uint32_t> version{};     ///< -v: of the state stream
+  std::optional<std::string> command_line{};  ///< -c: whitespace-separated arguments
+  std::uint32_t timeout_s = 60;               ///< -t: how long to wait for open transactions
+  bool force = false;                         ///< -F: drop open transactions after the timeout
+  std::optional<std::uint32_t> version{};     ///< -v: the state stream version
 };
 
-/// The world outside the core. One thread, the loop's; nothing here is called back from within.
+/// Performs live updates on behalf of the server, which has no access to files or processes. Main
+/// thread only. Implementations must not call back into LiveUpdate from these methods.
 class UpdateHost {
  public:
   virtual ~UpdateHost() = default;
   enum class File : std::uint8_t { kGood, kNotAccessible, kNotExecutable };
-  /// For `-f`.
+  /// Checks the binary that `-f` names.
   [[nodiscard]] virtual File look_at(const std::string& file) = 0;
-  /// For `-s`. The request stays unanswered until LiveUpdate::finish() or the end of the process.
-  /// Error: why the update was refused; nothing has changed.
+  /// Starts the update for `-s`. The reply is deferred until LiveUpdate::finish() is called or the
+  /// process is replaced. If the update is refused, returns the reason and changes nothing.
   [[nodiscard]] virtual tl::expected<void, std::string> begin(const UpdateOrder& order) = 0;
-  /// What begin() began is to be given up: `-a`, or the requester is gone.
+  /// Cancels the update that begin() started, after `-a` or when the requester disconnects.
   virtual void cancel() = 0;
-  /// The outcome of an update by the process before was told (set_outcome()).
+  /// Called when the outcome passed to LiveUpdate::set_outcome() is no longer needed, because it
+  /// was sent to the client or the client has gone.
   virtual void answered() = 0;
 };
 
-/// One thread.
+/// The state of the live-update session. There is at most one session. Main thread only.
 class LiveUpdate {
  public:
   explicit LiveUpdate(Server& server) noexcept : server_(server) {}
-  /// Outlives this object. Without one `-s` is refused.
+  /// `host` must outlive this object. Without a host, live updates are refused.
   void set_host(UpdateHost* host) noexcept { host_ = host; }
 
-  /// A request without the command's name. Nothing: it is parked (Connection::Wait), and answered
-  /// later. Errors: kInval for what C calls a syntax error; all else is a text (H4).
+  /// Handles a live-update request. `args` excludes the command name. Returns nullopt if the
+  /// request is parked (Connection::Wait) and will get its reply later. Fails with kInval where C
+  /// xenstored reports a syntax error. All other failures are reported as reply text (H4).
   [[nodiscard]] std::optional<ControlResult> run(Connection& requester,
                                                  const protocol::Header& header, ControlArgs args);
 
-  /// The host: the update that begin() began is over, and this process goes on. Answers `-s` with
-  /// `text`, and ends the session. Nothing happens if none is parked.
+  /// Called by the UpdateHost if the update has ended and this process continues to run. Replies to
+  /// `-s` with `text` and ends the session. Does nothing if no request is parked.
   void finish(std::string_view text);
 
-  /// The connection's session, if it has one, is over.
+  /// Ends the connection's session, if it has one.
   void connection_ended(ConnectionId connection);
 
-  /// The header of the parked `-s`: for a reply that the next program is to send.
+  /// Returns the header of the parked `-s` request, which the new daemon needs for its reply.
   [[nodiscard]] const std::optional<protocol::Header>& parked() const noexcept { return parked_; }
 
-  /// At start: how the update ended that this request of the process before asked for. When it is
-  /// handled again, this is its answer. Connection 0: it answers the next `-s` without a session,
-  /// whoever sends it, since oxenstored does not say who asked for the update.
+  /// The result of an update that the previous process started. It is set at start-up, and `text`
+  /// becomes the reply when the `-s` request is executed again. If `connection` is 0, the reply
+  /// goes to the next `-s` that any client sends without a session, because oxenstored does not
+  /// record which client requested the update.
   struct Outcome {
     ConnectionId connection = 0;
     std::uint64_t ordinal = 0;
@@ -97,7 +101,7 @@ class LiveUpdate {
   Server& server_;
   UpdateHost* host_ = nullptr;
   std::optional<Draft> draft_;
-  std::optional<protocol::Header> parked_;  ///< the session's `-s`
+  std::optional<protocol::Header> parked_;  ///< the header of the session's pending `-s`
   std::optional<Outcome> outcome_;
 };
 

@@ -1,10 +1,10 @@
-// Texts of live update that more than one file uses.
+// Live-update reply texts that are shared between files.
 #pragma once
 
 namespace vxs::daemon {
 
-/// The C daemon's answer to a version of the state stream that it does not write (from 4.21 on),
-/// and ours, also to one that the new program does not read (H4).
+/// The reply of C xenstored (4.21 and later) if it cannot write the requested state stream version.
+/// vxenstored also uses it if the new binary cannot read that version (H4).
 inline constexpr const char* kVersionNotSupported = "Migration stream version not supported.";
 
 }  // namespace vxs::daemon

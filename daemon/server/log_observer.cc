@@ -12,7 +12,7 @@ using logging::TraceSwitch;
 
 namespace {
 
-/// In the words of the history.
+/// Formats a change with the same verbs as the history's commit subjects.
 std::string change_text(const store::Change& change) {
   switch (change.kind) {
     case store::ChangeKind::kCreate:

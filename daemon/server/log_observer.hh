@@ -1,4 +1,4 @@
-// The Observer of a real daemon: spdlog and the trace file.
+// The production Observer, which writes to spdlog and the trace file.
 #pragma once
 
 #include <functional>
@@ -10,20 +10,22 @@
 
 namespace vxs::daemon {
 
+/// Main thread only. `trace` and `clock` must outlive this object.
 class LogObserver final : public Observer {
  public:
   LogObserver(logging::TraceFile& trace, Clock& clock) : trace_(trace), clock_(clock) {}
 
   using Poison = std::function<void(const Connection& connection, const protocol::Header& header,
                                     std::string_view payload)>;
-  /// Sets the function that saves a request which killed two processes in a row.
+  /// Sets the callback that saves a poison request, one that crashed the daemon twice in a row.
   void on_poison(Poison keep) { on_poison_ = std::move(keep); }
 
   using EndProcess = std::function<void(const store::IoError& cause)>;
-  /// Sets the function that ends the process when records were lost. `end` must not return.
+  /// Sets the callback that terminates the process when the journal loses records. It must not
+  /// return.
   void on_records_lost(EndProcess end) { on_records_lost_ = std::move(end); }
 
-  /// Call it after the trace was switched, so that wants() follows the new setting.
+  /// Call this after changing the trace switches, so that wants() reflects the new setting.
   void trace_changed() noexcept;
 
   void request_in(const Connection& connection, const protocol::Header& header,

@@ -48,7 +48,7 @@ void NodeIndex::put_current(const store::Tree& head, std::string_view path) {
 }
 
 void NodeIndex::apply(std::span<const store::Change> changes) {
-  // A new node's first child comes right after it, or nearly so.
+  // A new node's first child sorts directly after it, or nearly so, which makes a good hint.
   auto next = nodes_.end();
   for (const auto& change : changes) {
     switch (change.kind) {
@@ -100,7 +100,7 @@ void NodeIndex::take(std::string_view path) {
 void NodeIndex::take_tree(std::string_view path) {
   if (nodes_.empty()) return;
   take(path);
-  // Everything below begins with "path/", and '0' comes next after '/'.
+  // All descendants are in the range ["path/", "path0"), because '0' follows '/' in ASCII.
   scratch_.assign(path).push_back('/');
   const auto first = nodes_.lower_bound(scratch_);
   scratch_.back() = '0';

@@ -1,10 +1,11 @@
-// Which nodes belong to a guest or name one in their permissions: what is to be cleaned up when it
-// dies, without a walk over the whole tree (conformance F9, C16). Nodes that name no guest cost
-// nothing here.
+// An index of the nodes whose permission lists refer to a guest, as owner or otherwise. It allows
+// cleaning up after a dead guest without walking the whole tree (conformance F9, C16). Nodes that
+// refer to no guest are not stored.
 //
-// After a restart the index is built a little at a time, so that no request waits for it. A walk
-// visits the paths of a snapshot and indexes each as the head has it now. A node that changes
-// meanwhile enters the index at once, and the walk finds it there.
+// After a restart the index is built incrementally, so that it does not delay requests. The build
+// walks the paths of a snapshot, but indexes each node with its current permissions from the head.
+// Nodes that change during the build are indexed immediately, and the walk leaves their entries
+// correct.
 #pragma once
 
 #include <cstddef>
@@ -25,54 +26,58 @@
 
 namespace vxs::daemon {
 
-/// Follows the head's commits. Keeps a path and a reference to a permission list per node that
-/// names a guest. One thread.
+/// Stores a path and a reference to the permission list for each indexed node. Every commit to the
+/// head must be passed to apply(). Main thread only.
 class NodeIndex {
  public:
-  /// `domains` says which domains are permanent, and outlives the index.
+  /// `domains` identifies the permanent domains, and must outlive the index.
   explicit NodeIndex(const Domains& domains) : domains_(domains) {}
 
-  /// Begins anew from a tree, which is looked at a little at a time: build() it. O(1).
+  /// Clears the index and starts an incremental build from `tree`. Continue with build(). O(1).
   void begin(const store::Tree& tree);
-  /// Looks at up to `count` nodes more; true when complete. `head`: as of the last apply().
+  /// Visits up to `count` more nodes, and returns true if the index is complete. `head` must be the
+  /// tree as of the last apply().
   bool build(const store::Tree& head, std::size_t count);
-  /// The rest of it at once.
+  /// Completes the build in a single call.
   void finish(const store::Tree& head);
   [[nodiscard]] bool complete() const noexcept { return !walk_; }
-  /// A commit. O(log nodes) per change, and for a removal what it takes out of the index.
+  /// Updates the index for a commit. O(log nodes) per change, plus the number of entries that a
+  /// removal erases.
   void apply(std::span<const store::Change> changes);
 
-  /// A node that names a domain; special nodes are among them.
+  /// A node whose permission list refers to a domain. It may be a special ("@") node.
   struct Named {
     std::string_view path;
     store::PermRef perms;
   };
-  /// All nodes that name `domid`, as owner or otherwise, in no order. Views are valid until the
-  /// next apply(). REQUIRES complete(), as what follows.
+  /// Returns all nodes that refer to `domid`, as owner or otherwise, in unspecified order. The
+  /// paths are valid until the next apply().
+  /// REQUIRES: complete().
   [[nodiscard]] std::vector<Named> named(DomId domid) const;
-  /// Nodes kept here.
+  /// Returns the number of indexed nodes, which is only final once complete() is true.
   [[nodiscard]] std::size_t size() const noexcept { return nodes_.size(); }
 
  private:
   using Nodes = std::map<std::string, store::PermRef, std::less<>>;
   using Node = Nodes::value_type;
-  /// Where a walk over a snapshot is.
+  /// The state of the depth-first walk over the snapshot.
   struct Walk {
     struct Level {
       store::NodeCursor child;
-      std::size_t prefix;  ///< of path: the parent's, with its slash
+      std::size_t prefix;  ///< length of the parent's path, including the trailing slash
     };
     store::Tree tree;
     std::vector<Level> levels{};
     std::string path{};
   };
 
-  /// A guest, whose death is to be cleaned up after.
+  /// Whether `domid` is a domain that can be destroyed, and therefore needs to be indexed.
   [[nodiscard]] bool mortal(DomId domid) const noexcept {
     return domid < kDomIdFirstReserved && !domains_.permanent(domid);
   }
   void put_current(const store::Tree& head, std::string_view path);
-  /// Where the next path in order would be; quick if the path goes to `hint`.
+  /// Indexes a node if it refers to a guest. Insertion is fast if `hint` is the right position.
+  /// Returns the hint for the next path in sorted order.
   Nodes::iterator put(std::string_view path, const store::PermRef& perms, Nodes::iterator hint);
   void take(std::string_view path);
   void take_tree(std::string_view path);

@@ -1,5 +1,5 @@
-// Receives the server's output other than replies and records: trace lines and log lines. Every
-// call is cheap while tracing and logging are off.
+// The interface through which the server emits trace lines and log messages. All calls are made on
+// the main thread, and are cheap while tracing and logging are off.
 #pragma once
 
 #include <cstdint>
@@ -18,47 +18,50 @@ class Observer {
   virtual ~Observer() = default;
 
   // --- trace lines (I10) -------------------------------------------------------
-  /// Does anybody read lines of this kind? Ask before anything else is done for one.
+  /// Returns whether the trace switch is on. Check this before formatting a trace line. The
+  /// comments below start with the switch that each method belongs to.
   [[nodiscard]] bool wants(logging::TraceSwitch which) const noexcept {
     return (wanted_ & static_cast<std::uint8_t>(which)) != 0;
   }
 
-  /// io: a request is begun.
+  /// io: a request was received.
   virtual void request_in(const Connection& connection, const protocol::Header& header,
                           std::string_view payload) = 0;
-  /// io: a reply or an event left, or a part of it did, or none can any more.
+  /// io: a reply or watch event was sent in full or in part, or can no longer be sent.
   virtual void message_out(logging::TraceDirection how, const Connection& connection,
                            const protocol::Header& header, std::string_view payload) = 0;
-  /// obj: "connection", "watch", "transaction": made or gone.
+  /// obj: an object was created or destroyed. `kind` is "connection", "watch" or "transaction".
   virtual void object(bool created, std::string_view kind, const void* address) = 0;
-  /// acc: a domain uses `now` of a resource, `difference` more than before.
-  virtual void usage(DomId /*domid*/, std::string_view /*resource*/, std::uint64_t /*now*/,
-                     std::int64_t /*difference*/) {}
-  /// wrl: a guest has to wait for others, goes on, or pays for what it did to them.
-  virtual void limited(DomId /*domid*/, std::string_view /*how*/) {}
-  /// tdb: a commit changes a node.
+  /// acc: a domain's usage of `resource` changed by `delta` and is now `current`.
+  virtual void usage(DomId /*domid*/, std::string_view /*resource*/, std::uint64_t /*current*/,
+                     std::int64_t /*delta*/) {}
+  /// wrl: a guest was throttled, resumed, or charged for its effect on other clients.
+  virtual void limited(DomId /*domid*/, std::string_view /*message*/) {}
+  /// tdb: a commit changed a node.
   virtual void changed(Seq /*seq*/, const store::Change& /*change*/) {}
 
-  // --- the log -----------------------------------------------------------------
+  // --- log messages ------------------------------------------------------------
 
-  /// A request that killed two processes in a row is not carried out: `connection.ordinal` is its.
+  /// A request that crashed the daemon twice in a row is being rejected. `connection.ordinal` is
+  /// its request number.
   virtual void poison(const Connection& /*connection*/, const protocol::Header& /*header*/,
                       std::string_view /*payload*/) {}
 
-  /// The journal lost records that the state in memory has. No client was told of them. The process
-  /// has to end, so that the next one goes on from the safe state. Returns in tests only.
+  /// The journal lost records that were already applied in memory. No client has seen their
+  /// effects. The process must exit, so that its successor restarts from the durable state. Only
+  /// test implementations return.
   virtual void records_lost(const store::IoError& /*cause*/) {}
 
-  /// A sentence for the operator's log; guest bytes in it are escaped already.
+  /// These methods write to the daemon's log. The caller must escape any guest-controlled bytes.
   virtual void warn(std::string_view sentence) = 0;
   virtual void info(std::string_view sentence) = 0;
   virtual void error(std::string_view sentence) = 0;
 
  protected:
-  std::uint8_t wanted_ = 0;  ///< bits of TraceSwitch
+  std::uint8_t wanted_ = 0;  ///< bitmask of the enabled TraceSwitch values
 };
 
-/// Listens to nothing.
+/// An Observer that discards everything.
 class SilentObserver final : public Observer {
  public:
   void request_in(const Connection&, const protocol::Header&, std::string_view) override {}

@@ -30,7 +30,8 @@ std::string event_payload(std::string_view path, std::string_view token) {
   return payload;
 }
 
-/// The merge index's key for the replacement of a watch's events. No payload begins with a NUL.
+/// Returns the merge index key for the event that replaces a watch's coalesced events. The leading
+/// NUL keeps it distinct from all event payloads.
 std::string replacement_key(std::string_view watch_path, std::string_view token) {
   return '\0' + event_payload(watch_path, token);
 }
@@ -330,7 +331,7 @@ Outbox::Coalesced Outbox::coalesce(std::span<const EventSource> sources) {
 bool Outbox::rewrite(std::span<const Edit> edits) {
   if (edits.empty()) return true;
 
-  // Build the new bytes. Old positions from `from` on move down by `by`.
+  // Build the new bytes, and record each shift: positions at or after `from` decrease by `by`.
   struct Shift {
     std::uint64_t from;
     std::uint64_t by;
@@ -357,8 +358,8 @@ bool Outbox::rewrite(std::span<const Edit> edits) {
     return next == shifts.begin() ? position : position - std::prev(next)->by;
   };
 
-  // Publish exactly the messages that were published before. A reply must only be published
-  // together with the count of answered requests, which is the session's job.
+  // Publish exactly the messages that were published before. A reply may only be published together
+  // with the count of completed requests, which the session does.
   if (!bytes_->rewrite(begin, rest, moved(bytes_->published_end()))) return false;
 
   end_ = moved(end_);

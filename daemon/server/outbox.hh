@@ -26,13 +26,14 @@ namespace vxs::daemon {
 class Connection;
 class Observer;
 
-/// The cause of a watch event: the connection of the guest whose request fired it, or kHostSource.
+/// The origin of a watch event: the connection of the guest whose request fired it, or kHostSource.
 using EventSource = ConnectionId;
 /// dom0, the daemon itself, or unknown (the event was queued by an earlier process).
 inline constexpr EventSource kHostSource = 0;
 
-/// Stores the messages and accounts for them. Backpressure decides when events are coalesced or
-/// dropped. Positions count the bytes of the output stream since it began. Main thread only.
+/// Stores the messages and accounts for their memory. Backpressure decides when events are
+/// coalesced or dropped. A position is a byte offset from the start of the output stream. Main
+/// thread only.
 class Outbox {
  public:
   Outbox() = default;
@@ -54,37 +55,38 @@ class Outbox {
     account_ = std::move(account);
   }
 
-  /// Stores messages in `bytes` from now on. Before attach() and after detach(), messages are
-  /// discarded. `bytes` may hold whole messages from an earlier process, sent up to position
-  /// `sent`; the remaining events count as queued at `now_us`. If the connection has an account,
-  /// call charge_to() first. The client may already have the next `maybe_sent` bytes, so no event
-  /// merges into them.
+  /// Starts storing messages in `bytes`. Before attach() and after detach(), messages are
+  /// discarded. `bytes` may contain whole messages from an earlier process, which were sent up to
+  /// position `sent`; the remaining events count as queued at `now_us`. The client may already have
+  /// received the next `maybe_sent` bytes, so no event is merged into them. If the connection has
+  /// an account, call charge_to() first.
   void attach(SessionStream& bytes, std::uint64_t sent, std::int64_t now_us,
               std::size_t maybe_sent = 0);
   /// Discards all unsent messages.
   void detach() noexcept;
 
   // --- appending ---------------------------------------------------------------
-  /// Appends a reply, regardless of quotas. It may be sent once record `required` is durable (0:
-  /// immediately). `cause` is the guest's request, which stays outstanding until then (G5). If the
-  /// stream has no memory for the reply, it is kept for retry_reply().
+  /// Appends a reply, regardless of quotas. It may be sent once record `required` is durable (0
+  /// means immediately). `cause` is the guest's request, which stays outstanding until the reply is
+  /// sent (G5). If the stream has no memory for the reply, it is deferred until retry_reply().
   void append_reply(const protocol::Header& header, std::string_view payload, Seq required,
                     Cause cause = {});
   [[nodiscard]] bool has_deferred_reply() const noexcept { return deferred_ != nullptr; }
-  /// Tries again to append the deferred reply. REQUIRES: there is one, and its record is durable.
+  /// Tries again to append the deferred reply.
+  /// REQUIRES: has_deferred_reply(), and the reply's record is durable.
   void retry_reply();
 
   struct EventOptions {
     /// Whether the event may be merged (D14) or coalesced. False for "@" events.
     bool merge = true;
-    /// The event may be sent once this record is durable. 0: immediately.
+    /// The event may be sent once this record is durable. 0 means immediately.
     Seq required = 0;
     EventSource source = kHostSource;
     /// Length of the watch's own path, which is a prefix of the event's path.
     std::size_t watch_path_size = 0;
-    /// Monotonic time, for expire().
+    /// The monotonic time at which the event was fired. Used by expire().
     std::int64_t queued_us = 0;
-    /// The watcher's own request fired the event.
+    /// Whether the watcher's own request fired the event.
     bool own = false;
   };
   enum class Merged : std::uint8_t {
@@ -102,7 +104,7 @@ class Outbox {
 
   /// Keeps a guest's request outstanding until everything queued so far has been sent (G5).
   void hold(const Cause& request, std::int64_t now_us);
-  /// When the oldest hold began, if there is one.
+  /// Returns the start time of the oldest hold(), if there is one.
   [[nodiscard]] std::optional<std::int64_t> held_since() const noexcept;
   void release_holds() noexcept { holds_.clear(); }
 
@@ -112,11 +114,11 @@ class Outbox {
   // --- removing unread events ----------------------------------------------------
   // An event that is partly sent is never changed, because the rest of it must follow.
 
-  /// Drops the events that last fired at or before `until_us` (D15). Returns how many.
+  /// Drops the events that last fired at or before `until_us` (D15), and returns their number.
   std::size_t expire(std::int64_t until_us);
   struct Coalesced {
-    std::size_t events = 0;          ///< removed or changed
-    std::size_t most_per_watch = 0;  ///< the most events that one replacement stands for
+    std::size_t events = 0;          ///< the number of events removed or changed
+    std::size_t most_per_watch = 0;  ///< the largest number of events replaced by a single one
   };
   /// For each of `sources` and each watch, replaces the queued events with one event for their
   /// deepest common ancestor, at the position of the first. Takes time proportional to the size of
@@ -125,8 +127,8 @@ class Outbox {
   /// Discards all unsent output, including the rest of a partly sent message.
   void clear() noexcept;
 
-  /// Bytes of the events from `source` that were queued since its last coalesce(). This is an
-  /// upper bound on the memory that the next one frees.
+  /// Returns the size of the events from `source` that were queued since its last coalesce(). This
+  /// is an upper bound on the memory that the next coalesce() frees.
   [[nodiscard]] std::size_t coalescible_bytes(EventSource source) const noexcept;
   /// The sum of coalescible_bytes() over all guests.
   [[nodiscard]] std::size_t coalescible_guest_bytes() const noexcept { return guest_bytes_; }
@@ -145,7 +147,7 @@ class Outbox {
   void failed() const;
   /// Skips the first `count` sendable bytes as if they had been sent.
   void discard(std::size_t count);
-  /// Releases the messages that waited for records up to `safe`.
+  /// Releases the messages that were waiting for records up to and including `durable_seq`.
   void release(Seq safe);
 
   /// All bytes before this position were sent.
@@ -167,8 +169,8 @@ class Outbox {
   [[nodiscard]] bool gated() const noexcept { return !marks_.empty(); }
   [[nodiscard]] bool empty() const noexcept { return sent_ == end_; }
   [[nodiscard]] std::size_t unsent() const noexcept { return end_ - sent_; }
-  /// clear() failed for lack of memory, so stale output remains. The connection must be closed, or
-  /// cleared again.
+  /// Whether clear() failed for lack of memory, leaving stale output. If so, the connection must be
+  /// closed or cleared again.
   [[nodiscard]] bool overflowed() const noexcept { return overflowed_; }
   [[nodiscard]] std::size_t unsent_events() const noexcept { return events_; }
   /// Includes the 16-byte headers, as all byte counts here do.
@@ -177,9 +179,9 @@ class Outbox {
   [[nodiscard]] std::size_t foreign_event_bytes() const noexcept { return foreign_bytes_; }
   /// Bytes of the unsent events that an earlier process queued.
   [[nodiscard]] std::size_t inherited_bytes() const noexcept { return inherited_bytes_; }
-  /// Bytes charged to the account, recounted. O(messages).
+  /// Recomputes the number of bytes charged to the account. O(messages).
   [[nodiscard]] std::size_t charged_bytes() const noexcept;
-  /// When the first unsent event was queued, if there is one.
+  /// Returns the time at which the oldest unsent event was queued, if there is one.
   [[nodiscard]] std::optional<std::int64_t> oldest_event_us() const noexcept;
 
   /// Totals for this client since the process started.
@@ -225,8 +227,8 @@ class Outbox {
     Firing firing;
     std::string ancestor{};  ///< the path of a replacement; empty for other events
   };
-  /// The key is the source and payload of a queued event; for a replacement, it names the watch
-  /// instead. Ordered, because guests choose the payloads and could make all their hashes collide.
+  /// The key is the source and payload of a queued event, or the source and watch of a replacement.
+  /// The map is ordered because guests choose the payloads and could force hash collisions.
   using MergeIndex = std::map<std::pair<EventSource, std::string>, IndexEntry>;
   /// An unsent event, or an unsent reply that is charged or has a cause.
   struct Message {
@@ -293,7 +295,7 @@ class Outbox {
   // See coalescible_bytes().
   std::size_t host_bytes_ = 0;
   std::size_t guest_bytes_ = 0;
-  std::map<EventSource, std::size_t> bytes_by_guest_;  ///< no entry is 0
+  std::map<EventSource, std::size_t> bytes_by_guest_;  ///< guests with 0 bytes have no entry
   Observer* observer_ = nullptr;
   const Connection* connection_ = nullptr;
 };

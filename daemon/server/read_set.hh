@@ -1,4 +1,5 @@
-// The read set of a transaction, as paths. It says whether a write could make the transaction fail.
+// The set of paths that a transaction accessed. Used to predict whether a write would conflict with
+// the transaction.
 #pragma once
 
 #include <set>
@@ -10,17 +11,19 @@
 
 namespace vxs::daemon {
 
-/// A value. In doubt the answer is that it could.
+/// An immutable value that does not refer to the transaction's log after construction.
 class ReadSet {
  public:
   explicit ReadSet(std::span<const transactions::LoggedOperation> log);
 
-  /// Could making, writing, removing or giving other permissions to `path` change an answer?
+  /// Returns whether creating, writing or removing `path`, or changing its permissions, could
+  /// change a reply within the transaction. Conservative: it may return true when there is no
+  /// conflict.
   [[nodiscard]] bool concerned_by(std::string_view path) const;
 
  private:
   std::set<std::string, std::less<>> paths_;
-  std::set<std::string, std::less<>> directories_;  ///< whose children were listed
+  std::set<std::string, std::less<>> directories_;  ///< paths whose children were listed
 };
 
 }  // namespace vxs::daemon

@@ -52,7 +52,7 @@ Error RecordLog::refuse(const store::IoError& cause) {
         cause.what));
     return error;
   }
-  // A guest may fill what another program frees, and so on.
+  // Rate-limited, because a guest can repeatedly use up the space that another program frees.
   const auto line = limiter_.line(
       0, logging::RateLimiter::at(clock_.monotonic_us()),
       fmt::format("refusing writes with {}: the journal cannot keep them ({}); reads go on, and "
@@ -85,7 +85,7 @@ RecordLog::Flushed RecordLog::flush() {
   if (versions_.back().record_seq != journal_.last_seq()) versions_.push_back(newest_version());
   const Seq safe = journal_.safe_seq();
   while (versions_.size() > 1 && versions_[1].record_seq <= safe) versions_.pop_front();
-  // With quorum the newest safe record may be in the middle of a pass.
+  // With quorum durability, the newest durable record can lie between two saved versions.
   const Seq before = std::exchange(released_, versions_.front().record_seq);
   return released_ != before ? Flushed::kMoreIsSafe : Flushed::kNothingNew;
 }

@@ -1,5 +1,5 @@
-// The journal as the Server uses it: whether it takes a record, and what is safe
-// (docs/architecture.md, "Journal").
+// The Server's wrapper around the journal (the write-ahead log). It maps append failures to
+// protocol errors and tracks which records are durable (docs/architecture.md, "Journal").
 #pragma once
 
 #include <cstdint>
@@ -17,43 +17,49 @@
 
 namespace vxs::daemon {
 
-/// One thread.
+/// Main thread only.
 class RecordLog {
  public:
-  /// A version of the tree and the record it came with.
+  /// A version of the tree, with the sequence numbers of the last record and commit that it
+  /// includes.
   struct Version {
     Seq record_seq = 0;
     Seq head_seq = 0;
     store::Tree tree;
   };
 
-  /// All references outlive this object. `spare_us`: a failing journal is not tried before so long.
+  /// All references must outlive this object. retry() does not probe a failing journal during the
+  /// first `retry_delay_us` after construction.
   RecordLog(store::Journal& journal, const transactions::Head& head, Clock& clock,
             Observer& observer, std::int64_t spare_us);
 
   [[nodiscard]] const store::Journal& journal() const noexcept { return journal_; }
-  /// The Seq of the next record.
+  /// Returns the sequence number of the next record.
   [[nodiscard]] Seq next_seq() const noexcept;
-  /// Returns the bytes that the record took. Errors: kNospc, kIo when the journal refuses it. The
-  /// log says once that writes are refused, and once that they are accepted again.
+  /// Appends a record and returns its size in the journal, in bytes. Fails with kNospc or kIo if
+  /// the journal rejects it. Logs once when writes start to be rejected, and once when they succeed
+  /// again.
   [[nodiscard]] tl::expected<std::uint64_t, protocol::Error> append(const store::Record& record);
-  /// Tries a failing journal again. False: it takes no record.
+  /// Probes the journal if it is failing. Returns false if it still cannot accept records.
   [[nodiscard]] bool retry();
 
-  /// Whether released() rose.
+  /// Whether flush() advanced released().
   enum class Flushed : std::uint8_t { kNothingNew, kMoreIsSafe };
-  /// Call it at the end of a pass: hands the journal what was appended. If the journal lost records
-  /// it tells Observer::records_lost(), and released() rises no more.
+  /// Flushes the appended records. Call this at the end of each loop iteration. If the journal lost
+  /// records, calls Observer::records_lost(), and released() never advances again.
   [[nodiscard]] Flushed flush();
-  /// Replies and events that depend on records up to this one may leave. Only flush() raises it,
-  /// though a thread makes records safe at any moment: the value must not change between two
-  /// looks at a connection that waits.
+  /// Replies and events that depend on records up to this sequence number may be sent. A background
+  /// thread can make records durable at any time, but only flush() advances this value, because it
+  /// must not change between two checks of a waiting connection.
   [[nodiscard]] Seq released() const noexcept;
-  /// The record for which a reply that shows the head must wait: the newest, or 0 if all are safe.
+  /// Returns the record that a reply based on the head must wait for: the newest record, or 0 if
+  /// all records are durable.
   [[nodiscard]] Seq awaited() const noexcept;
-  /// The newest version that is safe: what checkpoints, history and bases of transactions may see.
+  /// Returns the newest durable version. Checkpoints, the history and transaction bases must not
+  /// use a newer one.
   [[nodiscard]] Version safe_version() const;
 
+  /// Returns the number of records that the journal has rejected.
   [[nodiscard]] std::uint64_t refused() const noexcept { return refused_; }
 
  private:
@@ -66,12 +72,13 @@ class RecordLog {
   Clock& clock_;
   Observer& observer_;
   std::int64_t spare_until_us_;
-  /// Unless each append is durable: the newest that is safe, and those since, as each pass ended.
+  /// The newest durable version, followed by the later versions as of the end of each loop
+  /// iteration. Empty if every append is immediately durable.
   std::deque<Version> versions_;
   Seq released_;
   std::uint64_t refused_ = 0;
   bool refusing_ = false;
-  bool refusal_said_ = false;  ///< it may have been left out
+  bool refusal_said_ = false;  ///< false if the rate limiter suppressed the message
   logging::RateLimiter limiter_;
 };
 

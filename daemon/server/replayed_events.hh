@@ -1,5 +1,5 @@
-// The watch events of the newest records of an earlier process. They fire once more, because that
-// process may have died before all of them were in the clients' outboxes.
+// Collects the watch events of the most recent records during journal replay. They are fired again
+// after a restart, because the previous process may have crashed before it queued all of them.
 #pragma once
 
 #include <optional>
@@ -14,27 +14,26 @@
 
 namespace vxs::daemon {
 
-/// Until it is destroyed, this object keeps the trees before and after each record that fired
-/// events.
+/// Keeps the trees from before and after each record that fired events, until it is destroyed.
 class ReplayedEvents {
  public:
   struct Path {
     std::string path;
-    transactions::Fired fired;  ///< but for its path
+    transactions::Fired fired;  ///< `fired.path` is invalid; use `path`
   };
   struct Event {
     Seq seq = 0;
     store::Tree before;
     store::Tree after;
-    std::vector<Path> paths;       ///< of a commit
-    store::Origin origin{};        ///< of a commit; only `domid` and `connection` are set
+    std::vector<Path> paths;       ///< commits only
+    store::Origin origin{};        ///< commits only; just `domid` and `connection` are set
     std::string_view special{};    ///< "@introduceDomain" or "@releaseDomain"
-    std::optional<DomId> domid{};  ///< whose
+    std::optional<DomId> domid{};  ///< the domain that `special` refers to
   };
 
-  /// `control_domid`: whose introduction is not told (F2).
+  /// Introducing `control_domid` fires no event (F2).
   explicit ReplayedEvents(DomId control_domid) : control_domid_(control_domid) {}
-  /// For store::ReplayHook.
+  /// Collects the events of one record. Call this from the store::ReplayHook.
   void add(const store::ReplayedRecord& replayed);
   [[nodiscard]] const std::vector<Event>& events() const noexcept { return events_; }
 

@@ -1,4 +1,4 @@
-// A request on its way through a handler, and what the handler answers.
+// The request and reply types used by request handlers, and the handler table.
 #pragma once
 
 #include <array>
@@ -20,22 +20,22 @@ struct Request {
   Connection& connection;
   const protocol::Header& header;
   std::string_view payload;
-  transactions::Branch* branch = nullptr;  ///< the transaction of header.tx_id; nullptr outside
+  transactions::Branch* branch = nullptr;  ///< the transaction header.tx_id, or nullptr if none
 
   [[nodiscard]] protocol::MessageType type() const noexcept {
     return static_cast<protocol::MessageType>(header.type);
   }
 };
 
-/// The answer to a request. `data` lives until the next request.
+/// The reply to a request. `data` is valid until the next request.
 struct Reply {
   bool ok = false;
   protocol::Error error = protocol::Error::kInval;
   std::string_view data;
-  bool sent = false;  ///< the handler queued the reply itself (WATCH: before its event, B0.8)
-  /// True if the answer was taken from the head, so that it waits until all that the head contains
-  /// is safe; false for one that depends on nothing unsafe (inside a transaction the base was safe
-  /// when START was answered).
+  bool sent = false;  ///< the handler queues the reply itself (e.g. WATCH, before its event, B0.8)
+  /// True if the reply is based on the head, and must therefore be held until all records in the
+  /// head are durable. False if it depends only on durable data. This includes requests within a
+  /// transaction, whose base was durable by the time the TRANSACTION_START reply was sent.
   bool from_head = false;
 };
 
@@ -48,8 +48,9 @@ inline constexpr std::string_view kReplyOk{"OK\0", 3};
   return Reply{.ok = true, .data = data};
 }
 
-/// A request on the tree has a parser, which makes an operation of its payload. Any other has a
-/// handler, which also acts through the Server. Both check in the order the conformance item says.
+/// Requests that operate on the tree have a parser, which converts the payload to an Operation. All
+/// other requests have a handler, which both parses and executes them through the Server. Both
+/// validate the request in the order given by its conformance item.
 using Parsed = tl::expected<transactions::Operation, protocol::Error>;
 using Parser = Parsed (*)(Server& server, const Request& request);
 using Handler = Reply (*)(Server& server, const Request& request);
@@ -57,11 +58,12 @@ using Handler = Reply (*)(Server& server, const Request& request);
 struct HandlerEntry {
   Parser parser = nullptr;
   Handler handler = nullptr;
-  bool privileged = false;  ///< unprivileged callers get EACCES before anything is looked at (B0.3)
-  bool transactional = true;  ///< looks up header.tx_id; false for WATCH and UNWATCH (B0.1)
+  bool privileged = false;    ///< unprivileged callers get EACCES before any other check (B0.3)
+  bool transactional = true;  ///< header.tx_id is looked up; false for WATCH and UNWATCH (B0.1)
 };
 
-/// By message type (handler_table.cc); a type without parser and handler answers ENOSYS.
+/// Indexed by message type, and defined in handler_table.cc. Types with neither a parser nor a
+/// handler fail with ENOSYS.
 extern const std::array<HandlerEntry, protocol::kMessageTypeEnd> kHandlers;
 
 }  // namespace vxs::daemon

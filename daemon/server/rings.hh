@@ -1,7 +1,8 @@
-// The interface through which INTRODUCE, RELEASE and a domain's death reach its ring
-// (daemon/transport/). Sockets need no such interface, because no request opens a socket.
+// The interface through which the server controls a domain's ring on INTRODUCE, RELEASE and domain
+// destruction. It is implemented in daemon/transport/. Sockets need no such interface, because no
+// request opens a socket.
 //
-// One thread. A ring belongs to a domid; the Connection on top of it is the Server's.
+// Main thread only. Rings are identified by domid. The Server owns each ring's Connection.
 #pragma once
 
 #include <cerrno>
@@ -16,26 +17,28 @@ namespace vxs::daemon {
 
 class Connection;
 
-/// The page's `error` field (A17).
+/// Values of the ring page's `error` field (A17).
 enum class RingError : std::uint32_t { kNone = 0, kCommunication = 1, kIndex = 2, kProtocol = 3 };
 
-/// Why a ring could not be attached.
+/// The reason why a ring could not be attached.
 struct AttachError {
-  int code = 0;  ///< errno; ENOSPC: no connection slot or event channel is free
+  int code = 0;  ///< an errno; ENOSPC if no connection slot or event channel is free
 };
 
 class Rings {
  public:
   virtual ~Rings() = default;
 
-  /// Maps grant 1 and binds the remote port (or the page's own evtchn_port where it is not zero and
-  /// `honour_page_port`, A23). Touches neither indices nor features; nothing is served yet. Returns
-  /// the remote port bound. If the page cannot be mapped or the port not bound nothing is kept.
+  /// Maps grant reference 1 and binds `remote_port`. If `honour_page_port` is set and the page's
+  /// evtchn_port is non-zero, binds that port instead (A23). Does not modify the ring indices or
+  /// features, and does not start serving. Returns the remote port that was bound. On failure,
+  /// nothing remains mapped or bound.
   [[nodiscard]] virtual tl::expected<Port, AttachError> attach(DomId domid, Port remote_port,
                                                                bool honour_page_port) = 0;
 
-  /// For an introduced domain whose ring is not attached: returns true if the page and port show
-  /// that this is not the ring that the previous daemon served. False means "no evidence".
+  /// Returns true if the page and port show that this is not the ring that the previous daemon
+  /// served. False only means that there is no evidence. For introduced domains whose rings are not
+  /// attached.
   [[nodiscard]] virtual bool was_replaced(DomId, Port /*remote_port*/) { return false; }
   /// Returns whether the event channel of the domain's ring, attached or waiting, is still bound.
   [[nodiscard]] virtual bool is_connected(DomId) { return false; }
@@ -43,37 +46,44 @@ class Rings {
   [[nodiscard]] virtual bool domain_exception_pending() { return true; }
 
   enum class Begin : std::uint8_t {
-    kFresh,    ///< first INTRODUCE: zero the indices, publish features, answer connection==1 (F2)
-    kResumed,  ///< after a restart of the daemon: goes on where it was, as its slot of the session
-               ///< area says, or where it has none the page; features are only added (A19); unmask,
-               ///< notify, look for requests. Begins anew if it was about to
+    /// First INTRODUCE: zero the indices, publish the features, acknowledge connection==1 (F2).
+    kFresh,
+    /// After a daemon restart: continue from the position in the ring's session slot, or in the
+    /// page if it has no slot. Only adds features (A19). Unmasks and notifies the event channel and
+    /// polls for requests. Completes an interrupted ring reset.
+    kResumed,
   };
-  /// Serves requests of an attached ring to `connection` from now on; it must outlive detach().
+  /// Starts passing the requests of an attached ring to `connection`, which must stay valid until
+  /// detach().
   virtual void serve(DomId domid, Connection& connection, Begin begin) = 0;
 
-  /// For a ring that cannot be attached yet: stores the output of `connection` in its session until
-  /// serve() or detach(). If no session slot is free, output is dropped; call it again later.
+  /// Stores the output of `connection` in its session until serve() or detach(), for a ring that
+  /// cannot be attached yet. If no session slot is free, output is dropped and the caller should
+  /// try again later.
   virtual void keep_waiting(DomId, Connection&) {}
 
-  /// Re-INTRODUCE (F3): binds the new port (a failure is tolerated and logged), drops
-  /// partial input and what was half written, zeroes the indices, clears `error`, revives a frozen
-  /// ring. Called after the Server dropped the connection's watches, transactions and output.
+  /// Handles a repeated INTRODUCE (F3). Binds the new port (a failure is only logged), discards
+  /// partial input and output, zeroes the indices, clears `error` and re-enables a disabled ring.
+  /// Called after the Server has dropped the connection's watches, transactions and output.
   virtual void reintroduce(DomId domid, Port remote_port) = 0;
 
-  /// Stops serving, unbinds, unmaps. Harmless for a domid without a ring.
+  /// Stops serving the ring, unbinds the port and unmaps the page. Does nothing if there is no
+  /// ring.
   virtual void detach(DomId domid) = 0;
 
-  /// The ring began anew before the journal could take the record of that, which is `seq` now.
+  /// Reports the sequence number of a ring reset's record, if the reset had already happened while
+  /// the journal was rejecting records.
   virtual void beginning_recorded(DomId, Seq) {}
 
-  /// The domain owes credits: what a restart must not forget (Account::credits_back()).
+  /// Saves the domain's credit debt (Account::credits_back()), so that it survives a restart.
   virtual void owes(DomId, std::uint32_t) {}
 
-  /// Input is not read while paused (quotas, G5, G6; credits, E12). Output goes on.
+  /// Stops or resumes reading requests from the ring (quotas: G5, G6; credits: E12). Output is
+  /// still sent while the ring is throttled.
   virtual void pause(DomId domid, bool paused) = 0;
 };
 
-/// For a daemon without Xen: nothing can be attached.
+/// The implementation for a daemon without Xen. attach() always fails.
 class NoRings final : public Rings {
  public:
   tl::expected<Port, AttachError> attach(DomId, Port, bool) override {

@@ -1,4 +1,4 @@
-// The way of a request, from top to bottom, and the connections that requests come from.
+// The main request path, in execution order, followed by connection management.
 #include "daemon/server/server.hh"
 
 #include <algorithm>
@@ -17,7 +17,8 @@ Rings& rings_or_none(Rings* rings) {
   return rings != nullptr ? *rings : none;
 }
 
-/// The entry for the request's type. Sets `request.branch`. Error: the reply to the client.
+/// Returns the handler entry for the request's type and sets `request.branch`. On failure, returns
+/// the error to reply with.
 tl::expected<HandlerEntry, Error> look_up(Request& request) {
   const Header& header = request.header;
   const HandlerEntry entry =
@@ -61,14 +62,14 @@ Server::Server(const ServerOptions& options, store::Journal& journal, Clock& clo
 
 Server::~Server() { head_.set_ledger(nullptr); }
 
-// --- the way of a request ------------------------------------------------------
+// --- request path --------------------------------------------------------------
 
 void Server::handle(Connection& connection, const Header& header, std::string_view payload) {
   assert(connection.ready());
   ++connection.ordinal;
   ++counters_.requests;
   if (observer_.wants(TraceSwitch::kIo)) observer_.request_in(connection, header, payload);
-  // A request that has to wait goes on in carry_out_held().
+  // If the request has to wait, execute_held() executes it later.
   const Admission::Verdict verdict = admission_.admit(connection, header, payload);
   if (verdict != Admission::Verdict::kWait) carry_out(connection, header, payload, verdict);
 }
@@ -79,7 +80,7 @@ void Server::carry_out(Connection& connection, const Header& header, std::string
   current_ = {connection.id(), connection.ordinal};
   delivery_.begin_request(connection);
   no_room_ = connection.account && verdict == Admission::Verdict::kNoRoom;
-  // Each way out of this function ends here, and queues the reply.
+  // Every return path calls this to queue the reply.
   const auto finish = [&](const Reply& reply) {
     current_ = {};
     if (!reply.sent) delivery_.answer(request, reply);
@@ -87,12 +88,12 @@ void Server::carry_out(Connection& connection, const Header& header, std::string
     delivery_.end_request();
   };
 
-  // 1. Look up the type and the transaction. Requests that are not on the tree have handlers.
+  // 1. Look up the message type and transaction. Requests other than tree operations have handlers.
   const auto entry = look_up(request);
   if (!entry) return finish(reply_error(entry.error()));
   if (entry->handler != nullptr) return finish(entry->handler(*this, request));
 
-  // 2. Parse the payload. A transaction keeps its changes on its branch until it ends.
+  // 2. Parse the payload. Within a transaction, changes stay on its branch until it ends.
   const auto operation = entry->parser(*this, request);
   if (!operation) return finish(reply_error(operation.error()));
   if (request.branch != nullptr) {
@@ -100,29 +101,30 @@ void Server::carry_out(Connection& connection, const Header& header, std::string
     return finish({.ok = answer.ok, .error = answer.error, .data = answer.data});
   }
 
-  // 3. Evaluate: the answer, and what would change. Reads end here.
+  // 3. Evaluate the operation to get the reply and the list of changes. Reads finish here.
   changes_.clear();
   const auto answer = transactions::evaluate(head_.tree(), head_.perm_table(), connection.caller(),
                                              *operation, changes_, scratch_);
   const Reply reply{.ok = answer.ok, .error = answer.error, .data = answer.data, .from_head = true};
   if (!answer.ok || changes_.empty()) return finish(reply);
 
-  // 4. Record. If a quota or the journal refuses, nothing has changed.
+  // 4. Append the journal record. If a quota or the journal rejects it, nothing has changed.
   const auto refuse = [&](Error why) { finish({.error = why, .data = {}, .from_head = true}); };
   if (const auto fits = within_limits(connection, changes_); !fits) return refuse(fits.error());
   const store::CommitRecord record = new_commit(connection.origin(), changes_);
   if (const auto done = append(record, delivery_.causer()); !done) return refuse(done.error());
   connection.recorded(record.seq);
 
-  // 5. Change the tree, and fire watches.
+  // 5. Update the tree and fire watches.
   apply(record);
 
-  // 6. Reply. Reply and events leave after end_of_pass(), when the record is safe.
+  // 6. Queue the reply. It is sent with the events after end_iteration(), once the record is
+  //    durable.
   finish(reply);
 }
 
 void Server::apply(const store::CommitRecord& record, transactions::Branch* branch) {
-  // The paths of events come first, because they depend on the old tree.
+  // Determine the event paths first, because they depend on the old tree.
   const bool watched = watches_.size() != 0;
   const auto before = watched ? delivery_.find_events(record.changes, branch) : std::nullopt;
   if (branch != nullptr) {
@@ -144,7 +146,7 @@ Seq Server::end_of_pass() {
   if (delivery_.has_unreported()) delivery_.report_more();
   if (lifecycle_.cleans_up()) lifecycle_.clean_up_some();
   delivery_.backpressure().resume_writers();
-  // By default each record is safe as it is appended, so no output waits for this.
+  // With the default durability, records are durable when appended and no output waits for this.
   if (log_.flush() == RecordLog::Flushed::kMoreIsSafe) delivery_.release();
   return delivery_.delivered_seq();
 }
@@ -153,7 +155,7 @@ bool Server::has_more_work() const noexcept {
   return lifecycle_.cleans_up() || delivery_.has_unreported();
 }
 
-// --- details of those steps ----------------------------------------------------
+// --- request path helpers ------------------------------------------------------
 
 void Server::carry_out_held() {
   const std::int64_t now = clock_.monotonic_us();
@@ -171,7 +173,7 @@ void Server::carry_out_held() {
 
 tl::expected<std::string_view, Error> Server::canonical_path(const Connection& connection,
                                                              std::string_view raw, Names names) {
-  // globals() is asked only where it counts, because it builds all settings anew.
+  // Call globals() only if its result is needed, because it rebuilds all quota settings.
   const bool by_default = !connection.caller().privileged && connection.account == nullptr;
   const std::uint32_t limit = by_default ? domains_.globals()[config::Quota::kPathMax] : 0;
   return connection.canonical_path(raw, names, limit, path_scratch_);
@@ -224,7 +226,7 @@ Connection& Server::add_connection(Connection::Peer peer) {
 }
 
 void Server::open_account(Connection& connection) {
-  // Sockets have no quotas, and neither has the domain that they act as (G1, A4).
+  // Quotas apply neither to sockets nor to the store domain, whose identity sockets use (G1, A4).
   if (!connection.peer().ring || connection.caller().privileged ||
       connection.caller().domid == domains_.store_domid()) {
     return;

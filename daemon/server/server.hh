@@ -1,8 +1,8 @@
-// Carries out requests: each gives a reply, and may give watch events and a journal record. All I/O
-// goes through Journal, the time comes from Clock, and no function takes a lock. server.cc has the
-// way of a request. Admission holds requests that wait, and Delivery queues replies and events.
+// The request processing core. Executing a request produces a reply, and possibly watch events and
+// a journal record. Start reading at Server::execute() in server.cc. Admission holds requests that
+// must wait, and Delivery queues replies and events.
 //
-// Only the main thread uses it.
+// All I/O goes through Journal and all time comes from Clock. Main thread only; no locks are taken.
 #pragma once
 
 #include <algorithm>
@@ -38,24 +38,26 @@
 namespace vxs::daemon {
 
 struct ServerOptions {
-  /// Above every connection id of earlier runs.
+  /// Must be greater than every connection id used by earlier runs.
   ConnectionId first_connection = 1;
-  /// How often a daemon was started with this state, this start included.
+  /// The number of times that a daemon was started on this state, including this start.
   std::uint64_t run = 0;
   /// The limit on one connection's unread events, in bytes (A14). See Backpressure.
   std::size_t max_event_bytes = 16U << 20;
   transactions::PinLimits pins = {};
   LifecycleOptions lifecycle = {};
-  /// How long a guest may read nothing before its events expire (D15), and how long a socket client
-  /// may throttle a guest (G5). 0: no limit.
+  /// How long a guest can leave its ring unread before its events expire (D15), and how long a
+  /// socket client may throttle a guest (G5). 0 means no limit.
   std::int64_t watch_event_us = 20'000'000;
-  /// How long a journal that fails at the start is left alone before it is tried again.
+  /// The time after start-up during which a failing journal is not retried.
   std::int64_t spare_journal_us = 0;
-  /// The largest size of the journal. 0: unknown, and nothing limits guests' parts of it.
+  /// The journal's size limit. 0 means unknown, in which case guests' use of the journal is
+  /// unlimited.
   std::uint64_t journal_budget_bytes = 0;
 };
 
-/// The way to Xen and its guests; both nullptr without Xen. They outlive the Server.
+/// The interfaces to Xen and the guests' rings. Both are nullptr without Xen, and must otherwise
+/// outlive the Server.
 struct Xen {
   Hypervisor* hypervisor = nullptr;
   Rings* rings = nullptr;
@@ -71,116 +73,125 @@ struct ServerCounters {
 
 class Server {
  public:
-  /// All references must outlive the Server. `head` is the recovered tree and belongs to the Server
-  /// from now on.
+  /// All references must outlive the Server. `head` is the recovered tree, which only the Server
+  /// may modify from now on.
   Server(const ServerOptions& options, store::Journal& journal, Clock& clock,
          transactions::Head& head, Domains& domains, Observer& observer, Xen xen = {});
   ~Server();
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
-  // --- transport side --------------------------------------------------------
-  /// The connection lives until remove_connection().
+  // --- called by the transports ----------------------------------------------
+  /// The returned connection is valid until remove_connection().
   Connection& add_connection(Connection::Peer peer);
   void remove_connection(Connection& connection);
-  /// Handles one request. REQUIRES connection.ready(). Its output is in outboxes afterwards.
+  /// Handles one request, and queues the resulting output in the outboxes.
+  /// REQUIRES: connection.ready().
   void handle(Connection& connection, const protocol::Header& header, std::string_view payload);
-  /// Call it before handle() for each request of a guest. If the request ends a long transaction,
-  /// each call moves the transaction's base a little closer to the head, so that handle() is quick.
-  /// False: call it again in the next pass, with the same request, and handle nothing else of the
-  /// connection before. If the connection `ends_long` then, let answers leave first.
+  /// Call this before handle() for every guest request. If the request commits a large transaction,
+  /// each call does part of the work of rebasing it onto the head, so that handle() is fast.
+  ///
+  /// If this returns false, call it again with the same request in the next loop iteration, and
+  /// handle no other request from the connection until then. If Connection::ends_long is set at
+  /// that point, send the queued replies first.
   [[nodiscard]] bool prepare(Connection& connection, const protocol::Header& header,
                              std::string_view payload);
-  /// A17, J10: stops serving a ring whose guest broke the protocol. Drops its watches, transactions
-  /// and queued output. The connection is not ready() any more and gets no events, but its domain
-  /// stays introduced. Does nothing if it is frozen already. REQUIRES peer().ring. Do not call it
-  /// from within handle() of the same connection.
+  /// Stops serving a ring after a protocol violation (A17, J10), and drops its watches,
+  /// transactions and queued output. The connection is no longer ready() and receives no events,
+  /// but its domain stays introduced. Does nothing if the ring is already disabled.
+  /// REQUIRES: peer().ring. Must not be called from within handle() for the same connection.
   void freeze(Connection& connection);
-  /// F3, A20: begins a new session on the same ring. Drops watches, transactions, queued output and
-  /// a request that waits, and ends freeze(). REQUIRES peer().ring. Do not call it from within
-  /// handle() of the same connection.
+  /// Starts a new session on the same ring (F3, A20). Drops the watches, transactions, queued
+  /// output and any held request, and undoes disable_ring().
+  /// REQUIRES: peer().ring. Must not be called from within handle() for the same connection.
   void reset_ring(Connection& connection);
-  /// A number for a new connection, never used twice within a state directory.
+  /// Allocates a connection id. Ids are never reused within a state directory.
   [[nodiscard]] ConnectionId new_connection_id() noexcept { return next_connection_++; }
-  /// `id` is in use, by a connection of an earlier run.
+  /// Marks `id` as used by a connection from an earlier run.
   void note_connection_id(ConnectionId id) noexcept {
     next_connection_ = std::max(next_connection_, id + 1);
   }
-  /// The first transaction id for a ring that stays connected although its session was lost.
+  /// Returns the first transaction id for a ring that stays connected although its session was
+  /// lost.
   [[nodiscard]] TxId unused_tx() const noexcept { return unused_tx_; }
-  /// The number the next connection gets.
+  /// Returns the id that new_connection_id() will allocate next.
   [[nodiscard]] ConnectionId next_connection_id() const noexcept { return next_connection_; }
 
-  // --- the loop's side -------------------------------------------------------
-  /// Ends a pass of the loop. Carries out requests that waited and need not wait any longer,
-  /// flushes the journal, and releases the replies and events whose records are safe. If the
-  /// journal lost records, it calls Observer::records_lost() and releases nothing any more. Returns
-  /// the newest Seq up to which all records are safe and all their events are queued.
+  // --- called by the event loop ----------------------------------------------
+  /// Call this at the end of each loop iteration. Executes held requests that can now proceed,
+  /// flushes the journal, and releases the replies and events whose records are durable. If the
+  /// journal lost records, calls Observer::records_lost() and never releases output again. Returns
+  /// the highest sequence number up to which all records are durable and all their events are
+  /// queued.
   Seq end_of_pass();
-  /// True if end_of_pass() did only a part of the work that guests caused, such as the events of a
-  /// large transaction or the clean-up after many domains: the loop must not sleep.
+  /// Returns true if end_iteration() left work unfinished, such as the events of a large
+  /// transaction or the clean-up after many domains. The loop must not sleep in that case.
   [[nodiscard]] bool has_more_work() const noexcept;
-  /// Call it every 250 ms or so: moves bases of old transactions, tries a failing journal again,
-  /// and looks for unread events. True: call move_old_bases() soon.
+  /// Does periodic maintenance: rebases old transactions, retries a failing journal and checks for
+  /// unread events. Call this about every 250 ms. If it returns true, call
+  /// rebase_old_transactions() soon.
   bool tick();
-  /// Moves bases of open transactions forward, so that they do not keep old versions of the tree in
-  /// memory (BranchSet). Works for a quarter of a millisecond. True if there is more to do: serve
-  /// others, then call it again.
+  /// Rebases open transactions so that they do not keep old versions of the tree in memory (see
+  /// BranchSet). Runs for about 0.25 ms. If it returns true, there is more to do: serve clients,
+  /// then call it again.
   bool move_old_bases();
-  /// The connections with open transactions, each with the start of its oldest one (monotonic).
+  /// Returns each connection that has open transactions, with the monotonic start time of its
+  /// oldest.
   [[nodiscard]] std::vector<std::pair<const Connection*, std::int64_t>> open_transactions() const;
-  /// Call it once per pass, after output was written: pauses the rings of guests that have reached
-  /// a limit, and resumes those that are below it again. Cheap when nothing changed.
+  /// Throttles the rings of guests that have reached a limit, and resumes those that are below it
+  /// again. Call this once per loop iteration, after writing output. Cheap if nothing changed.
   void apply_pauses();
-  /// When to call wake() (monotonic). Nothing: no guest waits for a point in time.
+  /// Returns the monotonic time at which to call wake(), or nullopt if no timer is needed.
   [[nodiscard]] std::optional<std::int64_t> next_wake_us() const noexcept;
-  /// Gives guests new credits (E13) and new shares of the journal. The next end_of_pass() carries
-  /// out the writes that waited long enough.
+  /// Replenishes the guests' credits (E13) and journal allowances. The next end_iteration()
+  /// executes the held writes whose delay has expired.
   void wake();
 
-  /// At start, before everything else. `records` appends the first records of this run, and returns
-  /// whether the journal took them. If not, it is called again when the journal can be written.
+  /// Call this first at start-up. `write_records` appends the initial records of this run and
+  /// returns whether it succeeded. After a failure, it is called again once the journal is
+  /// writable.
   void begin_with(std::function<bool()> records);
-  /// At start, once, after begin_with(): see Lifecycle::recover(). Resume the connections next, and
-  /// then call clean_up_dead_domains(), which cleans up after domains that died while no daemon
-  /// ran.
+  /// Restores the domains; see Lifecycle::recover(). Call this once, after start(). Then resume the
+  /// connections, and finally call clean_up_dead_domains() to clean up after the domains that died
+  /// while the daemon was down.
   void recover(store::SystemState state, std::span<const DomainInfo> now,
                const Lifecycle::AttachOwn& attach_own);
   void clean_up_dead_domains();
 
-  // --- connections that outlive the process (server_resume.cc) ----------------
+  // --- preserved connections (server_resume.cc) ------------------------------
   struct KeptSession {
-    std::uint64_t handled = 0;  ///< requests answered
+    std::uint64_t handled = 0;  ///< the number of completed requests
     TxId next_tx = 1;
-    std::string_view log{};           ///< of open transactions (transactions/branch_log.hh)
-    TransactionLog* go_on = nullptr;  ///< where their next requests are logged
+    std::string_view log{};           ///< the log of open transactions (transactions/branch_log.hh)
+    TransactionLog* go_on = nullptr;  ///< where further transaction requests are logged
   };
-  /// A connection of an earlier process, with its watches and open transactions. Call it after
-  /// recover(). REQUIRES: its id is not in use.
+  /// Restores a connection from the previous process, with its watches and open transactions. Call
+  /// this after recover().
+  /// REQUIRES: `peer.id` is not in use.
   Connection& resume_connection(Connection::Peer peer, const KeptSession& kept);
-  /// For a connection that exists already and has its watches: restores the number of its last
-  /// request, and its open transactions. Call Connection::set_target() first, because the
-  /// transactions' requests are evaluated again.
+  /// Restores the request count and open transactions of a connection that already exists and has
+  /// its watches. Call Connection::set_target() first, because the transactions' requests are
+  /// re-evaluated.
   void resume_session(Connection& connection, const KeptSession& kept);
-  /// The request after the last one answered was carried out by the earlier process, which died
-  /// before it could answer: answers it, without doing it again.
+  /// Replies to the connection's next request without executing it. Used if the previous process
+  /// executed the request but crashed before it could reply.
   void answer_carried_out(Connection& connection, const protocol::Header& header,
                           std::string_view payload, const store::CarriedOut& done);
-  /// The daemon died `deaths` times in a row while it carried out this request: answers EIO and
-  /// ends the connection, unless it is the ring of the control domain or the store domain.
+  /// Replies with EIO to a request that crashed the daemon `crash_count` times in a row. Also
+  /// closes the connection, unless it is the ring of the control domain or the store domain.
   void refuse_poison(Connection& connection, const protocol::Header& header,
                      std::string_view payload, unsigned deaths = 2);
-  /// The client is gone: records the end of its watches. Call remove_connection() next.
+  /// Records the removal of a disconnected client's watches. Call remove_connection() next.
   void session_closed(Connection& connection);
-  /// The same for all clients whose connections ended with the last process.
+  /// Like session_closed(), for all connections that did not survive the restart.
   void forget_lost_sessions();
-  /// Fires the events of replayed records again, because the last process may have died before it
-  /// queued them. Call it when all connections are back. Clients may get an event twice (D14).
+  /// Fires the events of replayed records again, because the previous process may have crashed
+  /// before it queued them. Call this after all connections have been resumed. Clients may receive
+  /// an event twice (D14).
   void fire_again(const ReplayedEvents& events);
-  /// What is recorded, and what is safe of it.
   [[nodiscard]] const RecordLog& log() const noexcept { return log_; }
 
-  // --- handlers' side --------------------------------------------------------
+  // --- called by request handlers --------------------------------------------
   [[nodiscard]] transactions::Head& head() noexcept { return head_; }
   [[nodiscard]] const Domains& domains() const noexcept { return domains_; }
   [[nodiscard]] Lifecycle& lifecycle() noexcept { return lifecycle_; }
@@ -191,7 +202,7 @@ class Server {
   [[nodiscard]] Observer& observer() noexcept { return observer_; }
   [[nodiscard]] const store::Journal& journal() const noexcept { return log_.journal(); }
   [[nodiscard]] const ServerCounters& counters() const noexcept { return counters_; }
-  /// nullptr if there is none.
+  /// Returns nullptr if there is no such connection.
   [[nodiscard]] Connection* find_connection(ConnectionId id) noexcept;
   [[nodiscard]] std::size_t connection_count() const noexcept { return connections_.size(); }
   [[nodiscard]] std::size_t branch_count() const noexcept { return branches_.size(); }
@@ -204,27 +215,30 @@ class Server {
     return connections_;
   }
 
-  /// Connection::canonical_path(), in memory that the next call overwrites.
+  /// Calls Connection::canonical_path(). The result may point into a buffer that the next call
+  /// overwrites.
   [[nodiscard]] tl::expected<std::string_view, protocol::Error> canonical_path(
       const Connection& connection, std::string_view raw, Names names);
   [[nodiscard]] Reply start_transaction(Connection& connection);
   [[nodiscard]] Reply end_transaction(const Request& request, bool keep);
   void drop_branches(Connection& connection);
-  /// Whether a record completes the request that made it. If the daemon dies before it answers, the
-  /// next one answers OK after a kRequest, and carries the request out again after a kStep.
+  /// Whether a record completes the current request. This matters if the daemon crashes before
+  /// replying: after a kRequest record the next process replies OK, and after a kStep record it
+  /// executes the request again.
   enum class Completes : std::uint8_t { kRequest, kStep };
-  /// Records a change of domains, watches or quotas, and carries it out. Errors: kNospc, kIo if the
-  /// journal refuses the record; then nothing changed.
+  /// Writes a change of domains, watches or quotas to the journal, and applies it. Fails with
+  /// kNospc or kIo, and changes nothing, if the journal rejects the record.
   [[nodiscard]] tl::expected<void, protocol::Error> record_state(const store::StateChange& change,
                                                                  Completes completes);
-  /// The same for a change that has happened already and cannot be refused, such as a guest's reset
-  /// of its ring. If the journal refuses the record, it is appended later, before the next one of
-  /// record_state(). `change` may be kept until then, so pass only strings that are constants.
+  /// Like record_state(), for a change that has already happened and cannot be rejected, such as a
+  /// guest resetting its ring. If the journal rejects the record, the change is still applied, and
+  /// the record is appended later, ahead of the next state record. Any strings in `change` must
+  /// therefore have static lifetime.
   void record_fact(const store::StateChange& change, Completes completes = Completes::kStep);
-  /// A commit of the daemon's own, with its events. Errors: as record_state().
+  /// Commits changes made by the daemon itself, and fires their events. Fails like record_state().
   [[nodiscard]] tl::expected<void, protocol::Error> commit_daemon(
       std::span<const store::Change> changes, std::string_view note);
-  /// The StartRecord of this run.
+  /// Appends the StartRecord for this run.
   [[nodiscard]] tl::expected<void, protocol::Error> record_start(std::string_view boot_id,
                                                                  std::uint64_t incarnation,
                                                                  std::string_view version,
@@ -232,35 +246,35 @@ class Server {
 
  private:
   // server.cc
-  /// The way of a request that was admitted, from its bytes to its reply.
+  /// Executes an admitted request, from parsing the payload to queueing the reply.
   void carry_out(Connection& connection, const protocol::Header& header, std::string_view payload,
                  Admission::Verdict verdict);
-  /// Carries out the requests that waited and need not wait any longer.
+  /// Executes the held requests that can now proceed.
   void carry_out_held();
-  /// Checks a guest's changes against its quotas. Error: the reply to the guest.
+  /// Checks a guest's changes against its quotas. On failure, returns the error to reply with.
   [[nodiscard]] tl::expected<void, protocol::Error> within_limits(
       const Connection& connection, std::span<const store::Change> changes) const;
   [[nodiscard]] store::CommitRecord new_commit(const store::Origin& origin,
                                                std::span<const store::Change> changes);
-  /// Changes the tree by a record that was appended, and queues watch events. `branch`: the
-  /// transaction that ends with this commit.
+  /// Applies an appended record to the tree, and queues its watch events. `branch` is the
+  /// transaction being committed, if any.
   void apply(const store::CommitRecord& record, transactions::Branch* branch = nullptr);
-  /// Appends a record, and charges `payer` for its bytes if it is a guest. Errors: kNospc, kIo if
-  /// the journal refuses it.
+  /// Appends a record, and charges its size to `payer` if that is a guest. Fails with kNospc or kIo
+  /// if the journal rejects the record.
   [[nodiscard]] tl::expected<void, protocol::Error> append(const store::Record& record,
                                                            const Connection* payer);
   void open_account(Connection& connection);
-  /// The common part of freeze() and reset_ring().
+  /// The common part of disable_ring() and reset_ring().
   void drop_session(Connection& connection);
 
   // server_records.cc
   [[nodiscard]] tl::expected<void, protocol::Error> append(const store::StateChange& change,
                                                            Completes completes);
-  /// Appends the records in owed_.
+  /// Appends the records in deferred_records_.
   [[nodiscard]] tl::expected<void, protocol::Error> write_owed_records();
-  /// Carries out a change whose record was appended.
+  /// Applies a change whose record has been appended.
   void apply(const store::StateChange& change);
-  /// Charges a guest for a record that took `bytes` of the journal.
+  /// Charges a guest for a record that occupies `bytes` in the journal.
   void charge(Account& payer, const store::Record& record, std::uint64_t bytes);
 
   // server_transactions.cc
@@ -268,13 +282,14 @@ class Server {
                                                         const transactions::Operation& operation);
   void add_branch(Connection& connection, std::unique_ptr<transactions::Branch> branch);
   void drop_branch(Connection& connection, TxId id);
-  /// The same, and returns the branch; nullptr if there is none.
+  /// Like drop_branch(), but returns the branch, or nullptr if there is none.
   std::unique_ptr<transactions::Branch> take_branch(Connection& connection, TxId id);
-  /// A transaction failed with EAGAIN: takes a credit from the guest that caused it (E13).
+  /// Called when a transaction fails with EAGAIN. Deducts a credit from the guest that caused the
+  /// conflict (E13).
   void note_conflict(Connection& connection, const transactions::Branch& branch,
                      const transactions::Conflict& conflict);
 
-  // server_upkeep.cc
+  // server_maintenance.cc
   void record_beginning();
 
   Clock& clock_;
@@ -288,7 +303,7 @@ class Server {
   Control control_;
   std::map<ConnectionId, std::unique_ptr<Connection>> connections_;
   Watches watches_{connections_, observer_};
-  /// Changes of record_fact() whose records the journal has not taken yet.
+  /// Changes from force_record_state() that the journal has not accepted yet.
   std::deque<store::StateChange> owed_;
   const bool with_xen_;
   Rings& rings_;
@@ -297,14 +312,14 @@ class Server {
   Delivery delivery_;
   const TxId unused_tx_;
   ConnectionId next_connection_;
-  store::RequestId current_;  ///< the request being carried out, or none
-  /// The request being carried out gets ENOSPC if it makes a record, because guests' part of the
-  /// journal is full.
+  store::RequestId current_;  ///< the request being executed, if any
+  /// Set if guests have used up their part of the journal. The current request then fails with
+  /// ENOSPC if it tries to modify the tree.
   bool no_room_ = false;
   ServerCounters counters_;
-  std::function<bool()> beginning_;  ///< from begin_with() until the journal has its records
+  std::function<bool()> beginning_;  ///< set by start(), and cleared once it succeeds
 
-  // Reused by every request; their contents mean nothing between requests.
+  // Scratch buffers, reused by every request. They carry no state between requests.
   std::vector<store::Change> changes_;
   std::string scratch_;
   std::string path_scratch_;

@@ -1,5 +1,5 @@
-// Records that no WRITE makes: those of domains, watches and quotas, and the daemon's own. Also
-// what a record costs a guest.
+// Server methods that write state records (domains, watches and quotas) and the daemon's own
+// records, and that charge guests for the records they cause.
 #include <algorithm>
 
 #include "daemon/server/server.hh"
@@ -10,7 +10,7 @@ using protocol::Error;
 
 namespace {
 
-/// The work that each directory on the way to a change makes for history, in bytes.
+/// The estimated cost, in bytes, of writing one directory on a changed path to the history.
 constexpr std::uint64_t kTreeBytes = 32;
 
 }  // namespace
@@ -24,7 +24,7 @@ void Server::charge(Account& payer, const store::Record& record, std::uint64_t b
   }
   for (const auto& change : changes) {
     bytes += kTreeBytes;
-    if (change.implicit) continue;  // its directories are those of the node below it
+    if (change.implicit) continue;  // its directories are counted with its descendant
     const auto depth = std::count(change.path.begin(), change.path.end(), '/');
     bytes += kTreeBytes * static_cast<std::uint64_t>(depth);
   }
@@ -39,7 +39,7 @@ tl::expected<void, Error> Server::commit_daemon(std::span<const store::Change> c
   store::CommitRecord record = new_commit(origin, changes);
   record.kind = store::CommitKind::kDaemon;
   record.note = note;
-  // No guest pays for the record, even if a guest caused it.
+  // No guest is charged for this record, even if a guest caused it.
   if (const auto appended = append(record, nullptr); !appended) return appended;
   apply(record);
   return {};
@@ -56,7 +56,7 @@ tl::expected<void, Error> Server::record_state(const store::StateChange& change,
 void Server::record_fact(const store::StateChange& change, Completes completes) {
   if (record_state(change, completes)) return;
   apply(change);
-  // A guest can begin its ring anew again and again: only the last time counts.
+  // A guest can reset its ring any number of times, so keep only the latest reset.
   if (const auto* reset = std::get_if<store::ConnectionReset>(&change)) {
     std::erase_if(owed_, [reset](const store::StateChange& one) {
       const auto* earlier = std::get_if<store::ConnectionReset>(&one);
@@ -70,7 +70,7 @@ tl::expected<void, Error> Server::write_owed_records() {
   for (; !owed_.empty(); owed_.pop_front()) {
     const auto* reset = std::get_if<store::ConnectionReset>(&owed_.front());
     const Connection* ring = reset != nullptr ? find_connection(reset->connection) : nullptr;
-    // Before the record: a kill right after it must not make the ring begin once more.
+    // Report this before appending, or a crash right after the append would reset the ring again.
     if (ring != nullptr && ring->peer().ring && !reset->frozen) {
       rings_.beginning_recorded(ring->caller().domid, log_.next_seq());
     }
@@ -80,7 +80,7 @@ tl::expected<void, Error> Server::write_owed_records() {
 }
 
 tl::expected<void, Error> Server::append(const store::StateChange& change, Completes completes) {
-  // A ring's reset is no request, so the record itself names the payer.
+  // A ring reset is not a request, so take the payer from the record instead.
   const auto* reset = std::get_if<store::ConnectionReset>(&change);
   return append(
       store::StateRecord{
@@ -92,7 +92,7 @@ tl::expected<void, Error> Server::append(const store::StateChange& change, Compl
 }
 
 void Server::apply(const store::StateChange& change) {
-  // The index points to watches, so a watch leaves the index before it is destroyed.
+  // The index holds pointers to watches, so remove a watch from it before the watch is destroyed.
   if (const auto* removed = std::get_if<store::WatchRemoved>(&change)) {
     const auto& watches = domains_.session(removed->connection).watches;
     watches_.remove(*watches.find(removed->path, removed->token));

@@ -1,4 +1,5 @@
-// Connections that outlive the process: taken up after a restart (docs/architecture.md, "Restart").
+// Server methods that resume preserved connections after a restart (docs/architecture.md,
+// "Restart").
 #include <fmt/format.h>
 
 #include <cassert>
@@ -51,7 +52,7 @@ void Server::answer_carried_out(Connection& connection, const Header& header,
   delivery_.send_reply(connection, header,
                        done.conflict ? reply_error(Error::kAgain) : reply_data());
   if (type != MessageType::kWatch) return;
-  // The event that every new watch begins with (B9).
+  // Every new watch fires an initial event (B9).
   const auto strings = protocol::split_strings<3>(payload);
   if (strings.count < 2) return;
   const auto path = canonical_path(connection, strings.at[0], Names::kSpecialToo);
@@ -72,9 +73,9 @@ void Server::refuse_poison(Connection& connection, const Header& header, std::st
       "times in a row while it carried it out (type {}, {} bytes)",
       connection.ordinal, connection.describe(), stays_open ? "" : " and ending the connection",
       deaths, header.type, payload.size()));
-  // After more deaths the request is not saved, because saving it may be what kills the daemon.
+  // After more than two crashes, do not save the request: saving it may be the cause of the crash.
   if (deaths <= 2) observer_.poison(connection, header, payload);
-  // The client regards its transaction as ended, whatever the reply.
+  // The client considers its transaction ended regardless of the reply.
   if (static_cast<MessageType>(header.type) == MessageType::kTransactionEnd) {
     drop_branch(connection, header.tx_id);
   }

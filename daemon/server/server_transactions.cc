@@ -1,4 +1,4 @@
-// Transactions: their start, their requests and their end.
+// Server methods that start transactions, execute requests within them, and commit or abort them.
 #include <algorithm>
 #include <utility>
 
@@ -11,12 +11,14 @@ using transactions::Decision;
 
 namespace {
 
-/// The end of a transaction with a smaller log takes less than half a millisecond.
+/// The log size, in bytes, from which a transaction counts as large. Smaller transactions commit in
+/// less than 0.5 ms.
 constexpr std::size_t kLongLog = 32 * 1024;
-/// Steps (transactions::steps_of()) of a quarter of a millisecond.
+/// Rebase steps (transactions::steps_of()) per call of prepare(). This takes about 0.25 ms.
 constexpr std::size_t kStepsAtOnce = 250;
 constexpr unsigned kMostMoves = 4;
-/// A guest's transaction is protected from other guests for so long (E13).
+/// For this long after a guest's transaction starts, other guests are charged for conflicting with
+/// it (E13).
 constexpr std::int64_t kProtectedUs = 50'000;
 
 }  // namespace
@@ -108,15 +110,16 @@ bool Server::prepare(Connection& connection, const protocol::Header& header,
   }
   if (!branch.is_moving()) {
     const bool is_long = branch.log_bytes() >= kLongLog;
-    // The moves are limited, so that a writer in each pass cannot make them go on for ever.
+    // Limit the number of rebases, or a client that writes in every loop iteration could delay the
+    // commit indefinitely.
     if (!is_long || connection.moves == kMostMoves || branch.holds_on(head_)) {
-      // A long END is left for the next pass, so that no other answer waits for it.
+      // Defer a large commit to the next loop iteration, so that it does not delay other replies.
       connection.ends_long = is_long && !has_waited;
       if (connection.ends_long) return false;
       connection.moves = 0;
       return true;
     }
-    // Other guests' writes wait during the last move.
+    // Hold other guests' conflicting writes during the last rebase.
     if (++connection.moves == kMostMoves) {
       admission_.guards().begin(connection.id(), branch.id(),
                                 std::make_shared<const ReadSet>(branch.log()),
@@ -148,7 +151,7 @@ Reply Server::end_transaction(const Request& request, bool keep) {
     case Decision::Kind::kConflict:
       ++counters_.conflicts;
       note_conflict(connection, branch, *decision.conflict);
-      // The client learns of the conflict even if history cannot.
+      // The client gets EAGAIN even if the conflict cannot be recorded for the history.
       (void)append(store::ConflictRecord{.seq = log_.next_seq(),
                                          .time_us = clock_.wall_us(),
                                          .origin = connection.origin(),
@@ -179,7 +182,8 @@ Reply Server::end_transaction(const Request& request, bool keep) {
       break;
     }
   }
-  // kAlreadyThere waits too, because the records that wrote those values may not be safe yet.
+  // kAlreadyThere must wait too, because the records that wrote those values may not be durable
+  // yet.
   reply.from_head = decision.kind != Decision::Kind::kNothing;
   auto ended = take_branch(connection, id);
   if (delivery_.left_events()) {
@@ -199,11 +203,11 @@ void Server::note_conflict(Connection& connection, const transactions::Branch& b
   }
   Account* blocker = accounts_.open_of(conflict.blocking_domid);
   if (blocker == nullptr || conflict.blocking_domid == connection.caller().domid) return;
-  // A guest that reads what others own must not be able to make them pay for writing it: it would
-  // gain by losing.
+  // Do not charge a guest for writing its own nodes. Otherwise another guest could drain its
+  // credits by reading those nodes and deliberately losing transactions.
   const std::int64_t now = clock_.monotonic_us();
   if (!connection.caller().privileged) {
-    // A transaction that stays open for long is not protected (E13).
+    // Long-running transactions are not protected (E13).
     if (now - branch.started_us() > kProtectedUs) return;
     const auto found = head_.tree().lookup(conflict.path);
     if (transactions::owner_of(*found.ancestor->perms()) == blocker->owner()) return;

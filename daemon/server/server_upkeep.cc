@@ -1,4 +1,4 @@
-// How the server begins, and what it looks after now and then.
+// Server methods for start-up and periodic maintenance.
 #include <algorithm>
 #include <utility>
 
@@ -29,7 +29,7 @@ void Server::clean_up_dead_domains() {
 
 bool Server::tick() {
   if (log_.retry()) {
-    // Before Lifecycle::retry(), which appends too.
+    // This must precede Lifecycle::retry(), which also appends records.
     record_beginning();
     (void)write_owed_records();
   }
@@ -60,7 +60,7 @@ bool Server::move_old_bases() {
   if (branches_.size() == 0) return false;
   const std::int64_t now = clock_.monotonic_us();
   if (journal().safe_seq() == journal().last_seq()) return branches_.enforce(head_, now);
-  // To a safe version only: what a transaction reads on its base is answered at once.
+  // Rebase only onto a durable version, because replies to reads within a transaction are not held.
   RecordLog::Version version = log_.safe_version();
   return branches_.enforce(head_.at(std::move(version.tree), version.head_seq), now);
 }

@@ -8,7 +8,7 @@
 namespace vxs::daemon {
 namespace {
 
-/// Less is not worth looking through.
+/// Smaller logs are not worth compacting.
 constexpr std::uint64_t kCompactFrom = 64 * 1024;
 
 void encode_to(std::string& out, const transactions::BranchLogEntry& entry) {

@@ -1,5 +1,5 @@
-// The log of a connection's open transactions. It lies in the session area, so that it can outlive
-// the process.
+// The log of a connection's open transactions. It is stored in the session area, so that the
+// transactions survive a daemon restart.
 #pragma once
 
 #include <cassert>
@@ -12,28 +12,29 @@
 
 namespace vxs::daemon {
 
-/// Owned by the transport. One thread.
+/// Owned by the transport. Main thread only.
 class TransactionLog {
  public:
-  /// `key`: of the answers' hashes. All processes that read the log have the same one. `bytes`
-  /// outlives this object.
+  /// `key` is the key for hashing replies, and must be the same in every process that reads the
+  /// log. `bytes` must outlive this object.
   TransactionLog(SessionStream& bytes, const transactions::HashKey& key)
       : bytes_(bytes), key_(key) {}
 
   [[nodiscard]] const transactions::HashKey& key() const noexcept { return key_; }
-  /// Adds an entry. It counts from the moment at which its request is answered. If there is no room
-  /// for an entry, the open transactions go on, but do not survive a restart: half a transaction
-  /// must not go on.
+  /// Appends an entry, which takes effect when the reply to its request is published. If there is
+  /// no space for the entry, the open transactions continue but will not survive a restart, because
+  /// a partially logged transaction must not be resumed.
   void add(const transactions::BranchLogEntry& entry);
-  /// Where what counts begins: the log_begin to publish. `any_open`: the connection has open
-  /// transactions.
+  /// Returns the position of the first valid entry, to be published as `log_begin`. `any_open` is
+  /// whether the connection has open transactions.
   [[nodiscard]] std::uint64_t begin(std::uint64_t published_begin, bool any_open) noexcept {
     if (!any_open) broken_ = false;
     return any_open && !broken_ ? published_begin : bytes_.end();
   }
 
-  /// Drops what belongs to transactions that have ended, where that is most of it. REQUIRES: all of
-  /// it is published. `table`: of the entries' permissions.
+  /// Removes the entries of ended transactions, if the log is large and has doubled in size since
+  /// the last compaction. `table` interns the entries' permissions.
+  /// REQUIRES: the whole log is published.
   void compact(store::PermTable& table) {
     assert(bytes_.published_end() == bytes_.end());
     if (ended_ > 0) drop_ended(table);
@@ -44,10 +45,10 @@ class TransactionLog {
 
   SessionStream& bytes_;
   transactions::HashKey key_;
-  std::string entry_;  ///< encoded; kept for its memory
+  std::string entry_;  ///< encoding buffer, reused to avoid allocations
   bool broken_ = false;
-  std::uint64_t ended_ = 0;  ///< transactions, since compact() looked last
-  std::uint64_t kept_ = 0;   ///< bytes that were left then
+  std::uint64_t ended_ = 0;  ///< transactions ended since the last compaction
+  std::uint64_t kept_ = 0;   ///< bytes left after the last compaction
 };
 
 }  // namespace vxs::daemon

@@ -1,5 +1,5 @@
-// The index of all watches, by the caller's own kind of id (a pointer or a number). See
-// watch_trie.hh for what matches, what it costs and in which order.
+// A type-safe wrapper around WatchTrie that identifies watches by a caller-chosen id type (a
+// pointer or an integer). See watch_trie.hh for the matching rules, ordering and complexity.
 #pragma once
 
 #include <bit>
@@ -15,8 +15,9 @@
 
 namespace vxs::daemon {
 
-/// One thread. The index never looks behind an id. A visitor must not change the index; it answers
-/// nothing, or whether it wants more of the same owner's watches on the same path.
+/// Ids are opaque and never dereferenced. A visitor must not modify the index. It returns either
+/// void or a bool, where false skips the same owner's remaining watches on that path. Not
+/// thread-safe.
 template <typename WatchId>
 class BasicWatchIndex {
   static_assert(sizeof(WatchId) == sizeof(WatchTrie::Id) && std::is_trivially_copyable_v<WatchId>);
@@ -30,18 +31,19 @@ class BasicWatchIndex {
     return trie_.remove(path, std::bit_cast<WatchTrie::Id>(id), owner);
   }
 
-  /// visitor(WatchId) for each watch that a change of `path` concerns (D1, D2, D18).
+  /// Calls visitor(WatchId) for each watch that a change to `path` triggers (D1, D2, D18).
   template <typename Visitor>
   void match(std::string_view path, Visitor&& visitor) const {
     match(path, WatchTrie::Reach::kExactAndAbove, visitor);
   }
-  /// The same for watches on `path` itself only.
+  /// Like match(), but only for watches on `path` itself.
   template <typename Visitor>
   void match_exact(std::string_view path, Visitor&& visitor) const {
     match(path, WatchTrie::Reach::kExact, visitor);
   }
-  /// visitor(WatchId) or visitor(WatchId, watched path) for each watch strictly below `path`
-  /// (D5), but for those `told`; which of those paths existed is the caller's to know (D6).
+  /// Calls visitor(WatchId) or visitor(WatchId, watched path) for each watch strictly below `path`
+  /// (D5), skipping the subtrees in `visited`. The caller must check which of those paths existed
+  /// (D6).
   template <typename Visitor>
   void match_subtree_exact(std::string_view path, bool children_first, Visitor&& visitor,
                            WatchTrie::Told* told = nullptr) const {

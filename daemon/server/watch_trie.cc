@@ -11,7 +11,7 @@ namespace {
 constexpr std::uint32_t kNoDepth = ~std::uint32_t{0};
 constexpr std::size_t kFirstBuckets = 64;
 
-/// What glibc's heap takes for a block.
+/// Returns the size of the glibc heap chunk for an allocation of `bytes`.
 std::size_t chunk_size(std::size_t bytes) noexcept {
   return bytes == 0 ? 0 : std::max<std::size_t>(32, (bytes + 8 + 15) & ~std::size_t{15});
 }
@@ -21,7 +21,7 @@ std::string_view first_component(std::string_view rest) noexcept {
   return slash == std::string_view::npos ? rest : rest.substr(0, slash);
 }
 
-/// What is below the root in a path: "a/b" of "/a/b", all of a special one.
+/// Strips the leading slash, so "/a/b" becomes "a/b". Special paths are returned unchanged.
 std::string_view below_root(std::string_view path) noexcept {
   return path.starts_with('/') ? path.substr(1) : path;
 }
@@ -30,17 +30,17 @@ std::uint32_t components(std::string_view rest) noexcept {
   return rest.empty() ? 0 : 1 + static_cast<std::uint32_t>(std::ranges::count(rest, '/'));
 }
 
-/// True if `rest` begins with `label` and the label ends where a component does.
+/// Returns whether `label` is a prefix of `rest` that ends on a component boundary.
 bool begins_with(std::string_view rest, std::string_view label) noexcept {
   return rest.starts_with(label) && (rest.size() == label.size() || rest[label.size()] == '/');
 }
 
-/// `rest` without a label it begins with.
+/// Removes a leading label of `label_size` bytes, and the slash that follows it, from `rest`.
 std::string_view after(std::string_view rest, std::size_t label) noexcept {
   return rest.size() == label ? std::string_view() : rest.substr(label + 1);
 }
 
-/// The bytes that two texts have in common, cut to whole components of both.
+/// Returns the length in bytes of the longest common prefix that consists of whole components.
 std::size_t common_components(std::string_view a, std::string_view b) noexcept {
   const auto [in_a, in_b] = std::ranges::mismatch(a, b);
   auto length = static_cast<std::size_t>(in_a - a.begin());
@@ -57,19 +57,19 @@ std::size_t common_components(std::string_view a, std::string_view b) noexcept {
 struct WatchTrie::Node {
   Node* parent = nullptr;
   Node* first_child = nullptr;
-  Node* next = nullptr;  ///< sibling
+  Node* next = nullptr;  ///< next sibling
   Node* previous = nullptr;
   Node* next_hashed = nullptr;
   std::string label;           ///< the components between the parent and this node
   std::vector<Entry> entries;  ///< sorted by key()
-  std::uint32_t level = 0;     ///< components from the root
+  std::uint32_t level = 0;     ///< the number of components from the root
 
   [[nodiscard]] std::size_t bytes() const noexcept {
     const bool inside = label.capacity() <= std::string().capacity();
     return chunk_size(sizeof(Node)) + (inside ? 0 : chunk_size(label.capacity() + 1)) +
            chunk_size(entries.capacity() * sizeof(Entry));
   }
-  /// For each entry, and no more of an owner for which `visit` answers false.
+  /// Calls `visit` for each entry. If it returns false, skips that owner's remaining entries.
   template <typename VisitEntry>
   void for_each(const VisitEntry& visit) const {
     for (auto at = entries.begin(); at != entries.end();) {
@@ -79,15 +79,15 @@ struct WatchTrie::Node {
   }
 };
 
-/// Where a path ends in the trie.
+/// The result of looking up a path in the trie.
 struct WatchTrie::Position {
-  Node* node = nullptr;   ///< the node of the path's longest beginning that has one
-  std::string_view rest;  ///< what of the path is left below it
+  Node* node = nullptr;   ///< the node for the longest prefix of the path that has one
+  std::string_view rest;  ///< the remainder of the path below `node`
 };
 
 WatchTrie::WatchTrie() : buckets_(kFirstBuckets) {
-  // Guests choose the names: a hash they cannot predict keeps chains short. Nothing observable
-  // depends on it.
+  // Guests choose the names, so seed the hash unpredictably to keep the chains short. The seed has
+  // no effect on results or their order.
   seed_ = reinterpret_cast<std::uintptr_t>(buckets_.data()) * 0x9E3779B97F4A7C15U;
   auto absolute = std::make_unique<Node>();
   special_ = new Node;
@@ -213,7 +213,7 @@ void WatchTrie::destroy(Node* node) noexcept {
 WatchTrie::Node* WatchTrie::split(Node& node, std::size_t label_bytes) {
   std::string below = node.label.substr(label_bytes + 1);
   Node* middle = make(node.label.substr(0, label_bytes));
-  // From here on nothing throws.
+  // Nothing below this point throws.
   Node& parent = *node.parent;
   unlink(node);
   bytes_ -= node.bytes();
@@ -230,7 +230,7 @@ WatchTrie::Node* WatchTrie::insert_path(std::string_view path) {
   if (at.rest.empty()) return at.node;
   Node* near = child(*at.node, at.rest);
   if (near != nullptr) {
-    // The path leaves the edge to `near` somewhere within.
+    // The path ends or diverges partway along the edge to `existing`, so split that edge.
     const std::size_t common = common_components(near->label, at.rest);
     at = {split(*near, common), after(at.rest, common)};
     if (at.rest.empty()) return at.node;
@@ -279,7 +279,7 @@ bool WatchTrie::remove(std::string_view path, Id id, std::uint64_t owner) noexce
     try {
       node.entries.shrink_to_fit();
     } catch (const std::bad_alloc&) {
-      // It stays roomy.
+      // Shrinking is optional, so keep the excess capacity.
     }
   }
   if (node.parent != nullptr) bytes_ -= before - node.bytes();
@@ -288,7 +288,8 @@ bool WatchTrie::remove(std::string_view path, Id id, std::uint64_t owner) noexce
   return true;
 }
 
-/// Removes `node` if it is neither watched nor a fork, and its parent if that is so then.
+/// Removes `node` if it has no watches and is not a branching point, and then does the same for its
+/// parent.
 void WatchTrie::prune(Node* node) noexcept {
   for (int i = 0; i < 2; ++i) {
     if (node->parent == nullptr || !node->entries.empty()) return;
@@ -304,7 +305,7 @@ void WatchTrie::prune(Node* node) noexcept {
   }
 }
 
-/// Joins the edge above `node` and the one to its only child; without memory both stay.
+/// Merges `node` into its only child. Leaves both unchanged if memory allocation fails.
 void WatchTrie::merge_down(Node* node) noexcept {
   Node& child = *node->first_child;
   std::string label;
@@ -355,18 +356,19 @@ void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit
   std::string text(path == "/" ? std::string_view() : path);
   struct Step {
     const Node* node;
-    std::string_view name;  ///< the end of its path
-    std::size_t above;      ///< length of the path in front of that
+    std::string_view name;  ///< the last components of the node's path
+    std::size_t above;      ///< the length of the path before `name`
     bool children_done;
   };
-  std::vector<Step> steps;  // what comes next is last
+  std::vector<Step> steps;  // used as a stack
   const auto descend = [&](const Node& parent) {
     const std::size_t first = steps.size();
     for (const Node* node = parent.first_child; node != nullptr; node = node->next) {
       if (told != nullptr && !told->insert(node).second) continue;
       steps.push_back({node, node->label, text.size(), false});
     }
-    // No two of them begin with the same component.
+    // Siblings have distinct first components. Sort in reverse, because the stack pops from the
+    // end.
     std::sort(steps.begin() + static_cast<std::ptrdiff_t>(first), steps.end(),
               [](const Step& a, const Step& b) {
                 return first_component(a.node->label) > first_component(b.node->label);
@@ -374,7 +376,7 @@ void WatchTrie::match_below(std::string_view path, Order order, VisitBelow visit
   };
 
   const Node* top = at.node;
-  // The path may end within an edge: then all of its far end is below.
+  // If the path ends partway along an edge, the whole subtree of that edge is below it.
   if (!at.rest.empty()) {
     top = child(*at.node, at.rest);
     if (top == nullptr || !begins_with(top->label, at.rest)) return;

@@ -1,9 +1,10 @@
-// A path-compressed trie over path components that finds the watches a changed path concerns
+// A path-compressed trie of path components that finds the watches triggered by a changed path
 // (conformance D1, D2, D5, D18). The daemon uses it through watch_index.hh.
 //
-// A trie node is a watched path, or a place where watched paths part; the edge above it holds any
-// number of components. So a watch takes memory in proportion to its path's length and no more.
-// Children are found by hash. No function recurses, and match() allocates nothing.
+// Each trie node is either a watched path or a branching point, and the edge leading to it can hold
+// any number of components. The memory for a watch is therefore proportional to the length of its
+// path. Children are looked up in a hash table. No function is recursive, and match() does not
+// allocate. Not thread-safe.
 #pragma once
 
 #include <cstddef>
@@ -20,10 +21,10 @@ namespace vxs::daemon {
 class WatchTrie {
  public:
   using Id = std::uint64_t;
-  /// Which of the matching watches are wanted.
+  /// Selects the watches that match() visits.
   enum class Reach : std::uint8_t {
-    kExactAndAbove,  ///< D1: on the path itself and on what it is below
-    kExact,          ///< on the path itself
+    kExactAndAbove,  ///< watches on the path or any of its ancestors (D1)
+    kExact,          ///< only watches on the path itself
   };
   enum class Order : std::uint8_t { kChildrenFirst, kParentsFirst };
 
@@ -32,48 +33,50 @@ class WatchTrie {
   WatchTrie(const WatchTrie&) = delete;
   WatchTrie& operator=(const WatchTrie&) = delete;
 
-  /// Adds a watch on a canonical absolute path or "@name" or "@name/domid". `depth` is D2's.
-  /// `owner`: whose it is, any number.
-  /// REQUIRES: no watch with this id is on this path. Strong guarantee for std::bad_alloc.
+  /// Adds a watch on a canonical absolute path, "@name" or "@name/domid". `depth` is the watch
+  /// depth (D2). `owner` is an arbitrary number that groups the watches of one client. If this
+  /// throws std::bad_alloc, the trie is unchanged.
+  /// REQUIRES: there is no watch with this id on this path.
   void add(std::string_view path, std::optional<std::uint32_t> depth, Id id,
            std::uint64_t owner = 0);
-  /// False if there is no such watch of this owner.
+  /// Returns false if `owner` has no such watch.
   bool remove(std::string_view path, Id id, std::uint64_t owner = 0) noexcept;
 
-  /// Calls visit(context, id) for each watch that `path` concerns, those of one path together,
-  /// shorter paths first, on one path by owner, and beyond that in no defined order. Where it
-  /// answers false, the owner's other watches on that path are left out, at no cost for each.
-  /// O(components + matches), no memory.
+  /// Calls visit(context, id) for each watch that a change to `path` triggers. Watches are visited
+  /// by watched path, shortest first, and then by owner; the order is otherwise unspecified. If
+  /// `visit` returns false, the owner's remaining watches on that path are skipped without
+  /// iterating over them. O(components + matches), with no allocation.
   ///
-  /// Special paths (D18): "@name" concerns watches on it without a depth; "@name/domid" those on
-  /// "@name" with a depth of at least 1 and those on itself.
+  /// Special paths (D18): "@name" triggers the watches on "@name" that have no depth. "@name/domid"
+  /// triggers the watches on that exact path, and those on "@name" with a depth of at least 1.
   using Visit = bool (*)(void* context, Id id);
   void match(std::string_view path, Reach reach, Visit visit, void* context) const;
 
-  /// Subtrees that are dealt with. Valid until the next change.
+  /// The subtrees that match_below() has already visited. Invalidated by any change to the trie.
   using Told = std::unordered_set<const void*>;
-  /// Calls visit(context, id, watched path) for each watch placed strictly below `path`, whatever
-  /// its depth (D5), those of one path together, and answers as for match(). Siblings come in byte
-  /// order of their names, so that the order depends on nothing but the watches. O(watches below),
-  /// with memory for their number.
+  /// Calls visit(context, id, watched path) for each watch strictly below `path`, regardless of its
+  /// depth (D5). Watches on the same path are visited consecutively, and the result of `visit` has
+  /// the same meaning as for match(). Siblings are visited in byte order of their names, so the
+  /// order depends only on the set of watches. Takes O(watches below `path`) time and memory.
   ///
-  /// With `told`, what an earlier call with it had below its path, or at it, is left out: calls for
-  /// paths within each other cost together what one for all of them does.
+  /// If `visited` is given, subtrees covered by earlier calls with the same set are skipped. Calls
+  /// for nested paths then cost no more in total than one call that covers them all.
   using VisitBelow = bool (*)(void* context, Id id, std::string_view path);
   void match_below(std::string_view path, Order order, VisitBelow visit, void* context,
                    Told* told = nullptr) const;
 
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
-  /// Heap bytes of everything here, the caller's own records of watches not included.
+  /// Returns the trie's heap usage in bytes, excluding the caller's own watch objects.
   [[nodiscard]] std::size_t bytes() const noexcept;
-  /// Trie nodes beside the two roots, at most twice the number of watched paths.
+  /// Returns the number of trie nodes, excluding the two roots. This is at most twice the number of
+  /// watched paths.
   [[nodiscard]] std::size_t node_count() const noexcept { return node_count_; }
 
  private:
   struct Entry {
     std::uint64_t owner;
     Id id;
-    std::uint32_t depth;  ///< kNoDepth: none given
+    std::uint32_t depth;  ///< kNoDepth if the watch has no depth limit
     [[nodiscard]] auto key() const noexcept { return std::pair(owner, id); }
   };
   struct Node;
@@ -95,8 +98,8 @@ class WatchTrie {
   void prune(Node* node) noexcept;
   void merge_down(Node* node) noexcept;
 
-  Node* absolute_ = nullptr;  ///< "/"
-  Node* special_ = nullptr;   ///< above "@name"
+  Node* absolute_ = nullptr;  ///< the root for absolute paths, "/"
+  Node* special_ = nullptr;   ///< the root for "@name" paths
   std::vector<Node*> buckets_;
   std::uint64_t seed_ = 0;
   std::size_t node_count_ = 0;

@@ -8,10 +8,10 @@
 namespace vxs::daemon {
 namespace {
 
-/// A path of so many bytes takes as long as an event: it is looked up name by name.
+/// Looking up this many bytes of a path, component by component, costs about as much as one event.
 constexpr std::size_t kBytesOfAnEvent = 32;
 
-/// G6.
+/// Returns the bytes that a watch counts towards its domain's memory quota (G6).
 std::int64_t memory_of(const store::Watch& watch) noexcept {
   return static_cast<std::int64_t>(watch.path.size() + watch.token.size());
 }
@@ -25,7 +25,7 @@ const store::PermSet* perms_of(const store::Node* node) noexcept {
 struct Watches::Commit {
   store::NodeCache before;
   store::NodeCache after;
-  /// Where more than one path is fired: watches that heard of their node's end already.
+  /// The watches already notified of their node's removal. Only used if several paths are fired.
   std::optional<WatchTrie::Told> told;
 };
 
@@ -99,7 +99,7 @@ bool Watches::collect(const store::Watch* watch, const FindAudience& audience) {
 void Watches::tell(std::string_view path, const Emit& emit) {
   asked_ = 0;
   told_ += matches_.size();
-  // D10: connections in order of creation, in each by registration.
+  // D10: order by connection creation, then by watch registration.
   if (matches_.size() > 1) {
     std::sort(matches_.begin(), matches_.end(), [](const Match& a, const Match& b) {
       return std::pair(a.watch->connection, a.watch->number) <
@@ -117,7 +117,8 @@ void Watches::fire_special(std::string_view name, std::optional<DomId> domid,
   if (size() == 0) return;
   std::string path(name);
   if (domid) path += '/' + std::to_string(*domid);
-  // Its own permissions alone: who may read "/" is not thereby told of other domains.
+  // Only the special node's own permissions count. Read access to "/" must not reveal other
+  // domains.
   const Audience audience{.now = perms_of(tree.find(name))};
   index_.match(path,
                [&](const store::Watch* watch) { return collect(watch, [&] { return audience; }); });
@@ -128,7 +129,8 @@ void Watches::fire_node(const transactions::Fired& fired, Commit& commit, const 
   std::optional<Audience> found;
   const auto audience = [&] {
     if (found) return *found;
-    // A removed node is judged by what it had (D7), in a transaction by nothing else (D13).
+    // For a removed node, use the permissions that it had before (D7). Within a transaction, the
+    // parent's permissions are not considered for a removal (D13).
     const bool in_transaction = !fired.children_first;
     store::NodeCache& tree = fired.removed && !in_transaction ? commit.before : commit.after;
     found = {.now = perms_of(tree.find(fired.path)), .before = fired.old_perms.get()};
@@ -142,7 +144,7 @@ void Watches::fire_node(const transactions::Fired& fired, Commit& commit, const 
 }
 
 void Watches::fire_below(const transactions::Fired& fired, Commit& commit, const Emit& emit) {
-  // Watches of one path come together; only nodes that existed have changed (D6).
+  // Watches on the same path are visited consecutively. Only nodes that existed fire events (D6).
   std::string_view path;
   Audience audience;
   const auto visit = [&](const store::Watch* watch) {

@@ -1,4 +1,5 @@
-// Watches of all connections and the events they get (conformance B9..B11, D1..D19).
+// Matches changes against the watches of all connections, and generates the watch events
+// (conformance B9..B11, D1..D19).
 #pragma once
 
 #include <cstdint>
@@ -18,73 +19,76 @@
 
 namespace vxs::daemon {
 
-/// One thread. Finds the watches that a change concerns. They lie in the state (Domains), and this
-/// holds pointers to them: a watch is removed here before it goes there.
+/// The watches are owned by Domains, and this class only holds pointers to them. A watch must be
+/// removed here before Domains destroys it. Main thread only.
 class Watches {
  public:
   using Connections = std::map<ConnectionId, std::unique_ptr<Connection>>;
 
-  /// `connections`: those that are there, by number. `observer` is told of each watch that comes or
-  /// goes. Both outlive this object.
+  /// `connections` holds the current connections by id. `observer` is notified when a watch is
+  /// added or removed. Both must outlive this object.
   Watches(const Connections& connections, Observer& observer)
       : connections_(connections), observer_(observer) {}
 
-  /// From now on its connection hears of changes, and its account pays. Nothing, if the connection
-  /// is not there.
+  /// Activates a watch and charges it to the connection's account. Does nothing if the connection
+  /// does not exist.
   void add(const store::Watch& watch);
-  /// The end of that. Nothing, if the watch was not added.
+  /// Undoes add(). Does nothing if the watch was not added.
   void remove(const store::Watch& watch);
 
   [[nodiscard]] std::size_t size() const noexcept { return index_.size(); }
   [[nodiscard]] std::size_t bytes() const noexcept { return index_.bytes(); }
-  /// How often permission was asked (D8): for each fired path once per connection and path that it
-  /// watches, with however many watches.
+  /// Returns the number of permission checks so far (D8). Each fired path takes one check per
+  /// connection and watched path, regardless of how many watches the connection has on that path.
   [[nodiscard]] std::uint64_t questions() const noexcept { return questions_; }
 
-  /// Called with each event to queue, connections in order of creation, each connection's watches
-  /// in order of registration (D10). `path` is as the watcher sees it (D3).
+  /// Called for each event to queue. Connections are visited in order of creation, and each
+  /// connection's watches in order of registration (D10). `path` is in the form that the watcher
+  /// sees (D3).
   using Emit =
       std::function<void(Connection& watcher, const store::Watch& watch, std::string_view path)>;
 
-  /// Reports what one commit fired, in turn. `before` and `after` are the tree around it. After
-  /// `most` events it ends at the next path; returns how many of `fired` were reported. So a
-  /// transaction whose events take long is reported in portions. An event can come twice then,
-  /// where removed nodes lie within each other (D14).
+  /// Emits the events for the paths that one commit fired, in order. `before` and `after` are the
+  /// trees before and after the commit. Stops at the next path once about `max_events` events have
+  /// been emitted, and returns the number of elements of `fired` that were processed. This allows
+  /// the events of a large transaction to be emitted in batches. An event can then be emitted twice
+  /// if removed subtrees are nested (D14).
   std::size_t fire(std::span<const transactions::Fired> fired, const store::Tree& before,
                    const store::Tree& after, const Emit& emit, std::size_t most = ~std::size_t{0});
 
-  /// Reports "@name", or with `domid` "@name/<domid>" (D18), to the watchers that may read the
-  /// special node or "/" (D19).
+  /// Emits "@name", or "@name/<domid>" if `domid` is given (D18), to the watchers that may read the
+  /// special node (D19).
   void fire_special(std::string_view name, std::optional<DomId> domid, const store::Tree& tree,
                     const Emit& emit);
 
   using Visit = std::function<void(const store::Watch& watch, bool is_below)>;
-  /// Visits the watches that a change at `path` concerns, and then those on paths below it, which
-  /// hear only if `path` is removed.
+  /// Visits the watches that a change to `path` triggers. Then visits the watches below `path`,
+  /// which only trigger if `path` is removed.
   void visit(std::string_view path, const Visit& visit) const;
 
-  /// The path a watcher is told for `path` (D3).
+  /// Returns `path` as it appears in events for `watch`, which may be a relative path (D3).
   [[nodiscard]] static std::string_view visible_path(const store::Watch& watch,
                                                      std::string_view path);
 
  private:
-  /// Lookups that the paths of one commit share, so that not each of them starts at the root.
+  /// Lookup caches shared by all paths of one commit, so that lookups need not start at the root.
   struct Commit;
   void fire_node(const transactions::Fired& fired, Commit& commit, const Emit& emit);
   void fire_below(const transactions::Fired& fired, Commit& commit, const Emit& emit);
 
-  /// D8: a watcher hears of a change if any of these lists lets it read. nullptr: no such list.
+  /// A watcher receives an event if any of these permission lists gives it read access (D8). Lists
+  /// that do not apply are nullptr.
   struct Audience {
     const store::PermSet* now = nullptr;
     const store::PermSet* before = nullptr;
     const store::PermSet* parent = nullptr;
     [[nodiscard]] bool includes(const transactions::Caller& caller) const noexcept;
   };
-  /// Keeps a watch for tell() if its connection may hear, and answers so. `audience()` is called if
-  /// that is a guest.
+  /// Adds `watch` to matches_ and returns true if its connection may receive the event. `get_acl`
+  /// is only called if the connection is unprivileged.
   template <class FindAudience>
   bool collect(const store::Watch* watch, const FindAudience& audience);
-  /// Tells those that were kept, in order (D10), and forgets them.
+  /// Emits an event for each watch in matches_, in the required order (D10), and clears matches_.
   void tell(std::string_view path, const Emit& emit);
 
   struct Match {
@@ -97,9 +101,9 @@ class Watches {
   WatchIndex index_;
   std::uint64_t questions_ = 0;
   std::vector<Match> matches_;
-  std::size_t told_ = 0;          ///< events since fire() began, and what finding them took
-  ConnectionId asked_ = 0;        ///< the connection that collect() checked last; 0: none
-  Connection* hearer_ = nullptr;  ///< the same, if it may hear
+  std::size_t told_ = 0;          ///< events emitted by this fire(), plus the cost of path lookups
+  ConnectionId asked_ = 0;        ///< the connection that collect() checked last, or 0
+  Connection* hearer_ = nullptr;  ///< that connection, or nullptr if it failed the check
 };
 
 }  // namespace vxs::daemon
