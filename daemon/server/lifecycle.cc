@@ -58,8 +58,8 @@ Lifecycle::Result<const Domain*> Lifecycle::know(DomId domid, Check check) {
   if (ask) {
     const auto answer = hypervisor_->domain(domid);
     if (!answer) {
-      warn(Repeated::kNoAnswer, fmt::format("Xen cannot say whether there is a domain {} ({})",
-                                            domid, std::strerror(answer.error())));
+      warn(Repeated::kNoAnswer,
+           fmt::format("cannot query Xen for dom{}: {}", domid, std::strerror(answer.error())));
       return tl::unexpected(Error::kNoent);
     }
     if (!*answer || (*answer)->dying) return tl::unexpected(Error::kNoent);
@@ -111,8 +111,7 @@ Lifecycle::Result<Incarnation> Lifecycle::life_of(DomId domid, Check check) {
 Lifecycle::Result<void> Lifecycle::introduce(DomId domid, std::uint64_t gfn, Port remote_port) {
   if (!with_xen()) {
     warn(Repeated::kNoXen,
-         fmt::format("INTRODUCE of domain {} answered EINVAL: without Xen there is no ring to map "
-                     "(this daemon serves sockets only)",
+         fmt::format("cannot introduce dom{}: running without Xen (sockets only); replying EINVAL",
                      domid));
     return tl::unexpected(Error::kInval);
   }

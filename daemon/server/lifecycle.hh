@@ -172,7 +172,8 @@ class Lifecycle {
   /// Records that the announced shutdown has ended, and announces the next one if there is one.
   [[nodiscard]] Result<void> end_shutdown(DomId domid, const SinceShutdown& since,
                                           bool completes_request);
-  /// Returns whether a second INTRODUCE of a domain that has resumed only ends a cancelled suspend.
+  /// Returns whether a repeated INTRODUCE merely follows a cancelled suspend, in which case the
+  /// ring must not be reset.
   [[nodiscard]] bool cancels_suspend(DomId domid, Port remote_port);
 
   /// Returns the connection of the domain's ring, or nullptr if the domain is not introduced or was
@@ -248,7 +249,7 @@ class Lifecycle {
   std::int64_t attach_due_us_ = 0;
   logging::RateLimiter limiter_;  ///< used by warn()
   bool scan_due_ = false;         ///< the last scan failed or was not fully applied
-  /// Every VIRQ_DOM_EXC that was handled so far has been followed by a complete scan().
+  /// True if every VIRQ_DOM_EXC handled so far has been followed by a complete scan().
   bool scanned_ = false;
   std::int64_t handles_due_us_ = 0;
   bool unknown_domains_due_ = false;  ///< a journal error interrupted clean_up_unknown_domains()

@@ -208,10 +208,10 @@ void Lifecycle::clean_up_unknown_domains() {
       unknown_domains_due_ = true;
       continue;
     }
-    server_.observer().warn(
-        fmt::format("removed {} nodes of domain {}: the state does not know their owner, and "
-                    "/local/domain/{}/vm names no domain that Xen has under this number",
-                    count, domid, domid));
+    server_.observer().warn(fmt::format(
+        "removed {} orphaned node{} of dom{}: the domain is not in the recovered state, and "
+        "/local/domain/{}/vm does not match a running domain with this domid",
+        count, count == 1 ? "" : "s", domid, domid));
   }
 }
 
@@ -263,7 +263,7 @@ void Lifecycle::scan_now() {
     scan(*now);
   } else {
     warn(Repeated::kNoList,
-         fmt::format("Xen cannot say which domains there are ({})", std::strerror(now.error())));
+         fmt::format("cannot get the domain list from Xen: {}", std::strerror(now.error())));
   }
 }
 

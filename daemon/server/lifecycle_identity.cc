@@ -60,7 +60,7 @@ bool Lifecycle::confirm_identity(const DomainInfo& info) {
       break;
   }
   server_.observer().warn(
-      fmt::format("domain {} is treated as a new domain: {}. Removing the nodes and permissions of "
+      fmt::format("dom{} is treated as a new domain: {}. Removing the nodes and permissions of "
                   "the previous domain with this domid",
                   info.domid, reason));
   return false;
@@ -69,7 +69,7 @@ bool Lifecycle::confirm_identity(const DomainInfo& info) {
 void Lifecycle::record_identity(const Domain& domain, const DomainInfo& info) {
   const std::uint64_t unique_id = domain.unique_id != 0 ? domain.unique_id : info.unique_id;
   if (domain.handle != info.handle) {
-    server_.observer().info(fmt::format("domain {} changed its handle from {} to {}", info.domid,
+    server_.observer().info(fmt::format("dom{} changed its handle from {} to {}", info.domid,
                                         store::uuid_text(domain.handle),
                                         store::uuid_text(info.handle)));
   } else if (unique_id == domain.unique_id) {

@@ -39,11 +39,11 @@ void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach
   if (!domains_.sockets_privileged()) {
     attach_served_[domains_.control_domid()] = [this] { return attach_control(); };
     recover_served(domains_.control_domid(),
-                   "nobody may introduce a guest or change a quota; --event says its port");
+                   "guests cannot be introduced and quotas cannot be changed; check the port given "
+                   "with --event");
   }
   if (attach_own) attach_served_[domains_.store_domid()] = attach_own;
-  recover_served(domains_.store_domid(),
-                 "this daemon runs there, and its kernel has no access to the store");
+  recover_served(domains_.store_domid(), "the store domain's own kernel cannot use Xenstore");
 
   for (const DomId domid : domains_.ids()) {
     if (domains_.served_always(domid)) continue;
@@ -55,8 +55,8 @@ void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach
                  (domain.incarnation != 0 || domains_.permanent(domid));
     if (lives) lives = domain.introduced ? serve_again(domid) : confirm_identity(*info);
     if (!lives) {
-      server_.observer().info(
-          fmt::format("domain {} is not what it was before the restart: cleaning up", domid));
+      server_.observer().info(fmt::format(
+          "dom{} was destroyed or replaced while the daemon was down; cleaning up", domid));
       dead_.insert(domid);
     } else if (domain.shutdown_seen) {
       // The shutdown reason is not part of the recovered state. Assume a suspend, the only reason
@@ -96,13 +96,11 @@ void Lifecycle::know_again(std::span<const DomainInfo> now) {
   }
   if (count == 0) return;
   server_.observer().warn(fmt::format(
-      "running domains that the state does not know, as after the loss of the journal: {}. Their "
-      "nodes name the handles that Xen has, so they keep what they own, and their rings are "
-      "served. "
-      "The watches that they had set are lost, and so are those of this host's kernel: a guest "
-      "hears of changes again once it was migrated, restored or rebooted, the kernel once the host "
-      "was rebooted",
-      count));
+      "adopted {} running domain{} missing from the recovered state (the journal may have been "
+      "lost). Domains whose handle matches the tree keep their nodes and rings, but their watches "
+      "and those of the host kernel are lost. To restore the watches, migrate, restore or reboot "
+      "each guest, and reboot the host",
+      count, count == 1 ? "" : "s"));
 }
 
 const NodeIndex& Lifecycle::nodes() {
@@ -155,10 +153,10 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
 bool Lifecycle::serve_again(DomId domid) {
   const Reattached result = reattach(domid);
   if (result != Reattached::kNotYet) return result == Reattached::kYes;
-  server_.observer().error(
-      fmt::format("domain {} cannot use the store: its ring could not be attached again; this is "
-                  "tried again every second, and `xl` may introduce it anew",
-                  domid));
+  server_.observer().error(fmt::format(
+      "cannot reattach the ring of dom{}, so it cannot use Xenstore; retrying every second. "
+      "The toolstack can also introduce the domain again",
+      domid));
   keep_waiting(domid);
   return true;
 }
@@ -218,8 +216,7 @@ void Lifecycle::recover_served(DomId domid, std::string_view cannot) {
     return;
   }
   server_.observer().error(
-      fmt::format("the ring of domain {} cannot be served ({}), which is tried again every second: "
-                  "{}",
+      fmt::format("cannot attach the ring of dom{}: {}; retrying every second. Until then, {}",
                   domid, std::strerror(port.error()), cannot));
   keep_waiting(domid);
 }

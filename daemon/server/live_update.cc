@@ -47,7 +47,7 @@ std::optional<ControlResult> LiveUpdate::run(Connection& requester, const protoc
 }
 
 ControlResult LiveUpdate::set_file(const Connection& requester, std::string_view file) {
-  if (host_ == nullptr) return "Live update is not possible here.";
+  if (host_ == nullptr) return "Live update is not available.";
   std::string name(file);
   switch (host_->look_at(name)) {
     case UpdateHost::File::kNotAccessible:

@@ -21,7 +21,7 @@ namespace vxs::daemon {
 class Connection;
 class Server;
 
-/// The parameters of a live update, as of the `-s` request.
+/// The parameters of a live update, collected when `-s` is received.
 struct UpdateOrder {
   ConnectionId connection = 0;                ///< the connection that sent `-s`
   std::uint64_t ordinal = 0;                  ///< the request number of `-s` on that connection

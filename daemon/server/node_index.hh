@@ -4,8 +4,7 @@
 //
 // After a restart the index is built incrementally, so that it does not delay requests. The build
 // walks the paths of a snapshot, but indexes each node with its current permissions from the head.
-// Nodes that change during the build are indexed immediately, and the walk leaves their entries
-// correct.
+// Nodes that change during the build are indexed immediately, so visiting them again is harmless.
 #pragma once
 
 #include <cstddef>

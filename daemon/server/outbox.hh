@@ -230,7 +230,7 @@ class Outbox {
   /// The key is the source and payload of a queued event, or the source and watch of a replacement.
   /// The map is ordered because guests choose the payloads and could force hash collisions.
   using MergeIndex = std::map<std::pair<EventSource, std::string>, IndexEntry>;
-  /// An unsent event, or an unsent reply that is charged or has a cause.
+  /// An unsent event, or an unsent reply that is charged to an account or holds a Cause.
   struct Message {
     std::uint64_t end = 0;
     std::uint32_t size = 0;  ///< header and payload

@@ -47,17 +47,18 @@ Error RecordLog::refuse(const store::IoError& cause) {
   if (std::exchange(refusing_, true)) return error;
   if (journal_.damaged()) {
     observer_.error(fmt::format(
-        "refusing writes with EIO for as long as this daemon runs: the journal is damaged ({}); "
-        "reads go on. To write again, move the journal's directory away and start again",
+        "rejecting writes with EIO: the journal is damaged ({}). Reads are still served. "
+        "To enable writes, move the journal directory aside and restart vxenstored",
         cause.what));
     return error;
   }
   // Rate-limited, because a guest can repeatedly use up the space that another program frees.
   const auto line = limiter_.line(
       0, logging::RateLimiter::at(clock_.monotonic_us()),
-      fmt::format("refusing writes with {}: the journal cannot keep them ({}); reads go on, and "
-                  "writes will be accepted again as soon as the journal can be written",
-                  full ? "ENOSPC" : "EIO", cause.what));
+      fmt::format(
+          "rejecting writes with {}: cannot write to the journal ({}). Reads are still served, "
+          "and writes will resume as soon as the journal is writable",
+          full ? "ENOSPC" : "EIO", cause.what));
   refusal_said_ = line.has_value();
   if (line) observer_.error(*line);
   return error;
@@ -66,7 +67,7 @@ Error RecordLog::refuse(const store::IoError& cause) {
 void RecordLog::accept_again() {
   refusing_ = false;
   if (std::exchange(refusal_said_, false)) {
-    observer_.info("writes are accepted again: the journal can be written");
+    observer_.info("writes resumed: the journal is writable again");
   }
 }
 

@@ -29,8 +29,9 @@ void Server::resume_session(Connection& connection, const KeptSession& kept) {
   connection.log = kept.go_on;
   const auto open = transactions::read_branch_log(kept.log, head_.perm_table());
   if (!open) {
-    observer_.error(fmt::format("the transactions of {} are lost: byte {} of their log: {}",
-                                connection.describe(), open.error().offset, open.error().what));
+    observer_.error(
+        fmt::format("cannot restore the open transactions of {}: invalid log at offset {}: {}",
+                    connection.describe(), open.error().offset, open.error().what));
     return;
   }
   for (const auto& one : *open) {
@@ -69,9 +70,9 @@ void Server::refuse_poison(Connection& connection, const Header& header, std::st
   const bool stays_open =
       connection.peer().ring && domains_.served_always(connection.caller().domid);
   observer_.error(fmt::format(
-      "refusing request {} of {} with EIO{}: the daemon died {} "
-      "times in a row while it carried it out (type {}, {} bytes)",
-      connection.ordinal, connection.describe(), stays_open ? "" : " and ending the connection",
+      "rejecting request {} from {} with EIO{}: it crashed the daemon {} times in a row "
+      "(type {}, length {})",
+      connection.ordinal, connection.describe(), stays_open ? "" : " and closing the connection",
       deaths, header.type, payload.size()));
   // After more than two crashes, do not save the request: saving it may be the cause of the crash.
   if (deaths <= 2) observer_.poison(connection, header, payload);

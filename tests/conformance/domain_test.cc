@@ -13,7 +13,7 @@ class Domain : public Conformance {
 
 TEST_F(Domain, B14_F2_IntroduceWithValidArgumentsIsEinvalAsAFailedMapping) {
   EXPECT_EQ(client_.ask(kIntroduce, {"5", "1", "1"}), "!EINVAL");
-  EXPECT_TRUE(eventually([] { return logged("INTRODUCE of domain 5"); })) << "and why";
+  EXPECT_TRUE(eventually([] { return logged("cannot introduce dom5"); })) << "and why";
   EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"5"}), "F\0"s);
 }
 
@@ -144,7 +144,8 @@ TEST_F(Domain, F1_RecordsOfDomainsThatWereNeverIntroduced) {
   EXPECT_EQ(client_.ask(kSetQuota, {"61", "nodes", "7"}), kOk);
   EXPECT_EQ(client_.ask(kSetFeature, {"61", "2"}), kOk);
   EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"61"}), "F\0"s);
-  EXPECT_THAT(client_.control({"quota", "61"}), HasSubstr("nodes            :        0 (max        0)"));
+  EXPECT_THAT(client_.control({"quota", "61"}),
+              HasSubstr("nodes            :        0 (max        0)"));
 }
 
 TEST_F(Domain, K12_K8_DeviceTreesOfDomainsNobodyIntroducedWork) {

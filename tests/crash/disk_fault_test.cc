@@ -147,12 +147,12 @@ TEST_P(DiskFault, JournalDiskFull_EnospcReadsGoOnResumesNothingLost) {
   for (int i = 0; i < 50; ++i) EXPECT_EQ(write_next(), "ENOSPC");
   expect_acknowledged_is_there();
   EXPECT_EQ(status_value(*client_, "journal"), "failing");
-  EXPECT_TRUE(said("refusing writes with ENOSPC")) << daemon_->output();
+  EXPECT_TRUE(said("rejecting writes with ENOSPC")) << daemon_->output();
   const auto before = dump_store(*client_);
 
   mount_->empty();
   expect_writes_resume();
-  EXPECT_TRUE(said("writes are accepted again")) << daemon_->output();
+  EXPECT_TRUE(said("writes resumed")) << daemon_->output();
   expect_acknowledged_is_there();
   restart();
   expect_acknowledged_is_there();
@@ -277,7 +277,7 @@ TEST_P(DiskFault, JournalDirectoryReadOnly_EioOnceTheSegmentIsFull_Resumes) {
   cover_ = std::make_unique<ReadOnlyCover>(daemon_->journal_dir());
   EXPECT_EQ(write_until_refused(), "EIO");
   expect_acknowledged_is_there();
-  EXPECT_TRUE(said("refusing writes with EIO")) << daemon_->output();
+  EXPECT_TRUE(said("rejecting writes with EIO")) << daemon_->output();
   cover_.reset();
   expect_writes_resume();
   restart();

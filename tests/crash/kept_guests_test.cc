@@ -400,7 +400,7 @@ TEST_F(FullRestart, AGracefulStopRecordsANewHandle) {
 
 TEST_F(FullRestart, AnIdleDaemonRecordsANewHandle) {
   machine_.set_handle(5, {0xa1});
-  ASSERT_TRUE(logs("domain 5 changed its handle"));
+  ASSERT_TRUE(logs("dom5 changed its handle"));
   ASSERT_EQ(write(guest_, "mine", "w"), "");  // the record is in the journal by now
   daemon_.restart();
   EXPECT_EQ(read(guest_, "mine"), "w");
@@ -412,7 +412,7 @@ TEST_F(FullRestart, F8_AnUnprovenHandleChangeIsANewDomainAndIsLogged) {
   daemon_.restart();
   WireClient dom0(daemon_.socket_path());
   EXPECT_EQ(read(dom0, "/local/domain/5/mine"), "ENOENT");
-  EXPECT_TRUE(logs("domain 5 is treated as a new domain: its handle changed"));
+  EXPECT_TRUE(logs("dom5 is treated as a new domain: its handle changed"));
 }
 
 TEST(UniqueId, F8_J7_IdentifiesADomainAfterAFullRestart) {

@@ -96,8 +96,9 @@ TEST_F(LostJournal, Bug_WhoRunsKeepsWhatItOwnsAndTheOthersAreBuried) {
     EXPECT_EQ(read(dom0, "/local/domain/6/device"), "ENOENT");
     EXPECT_EQ(read(dom0, "/local/domain/7/device"), "ENOENT");
     // The log is awaited before the next start, because a kill loses the lines that are queued.
-    for (const char* const words : {"does not know, as after the loss of the journal: 1.",
-                                    "removed 2 nodes of domain 6", "removed 2 nodes of domain 7"}) {
+    for (const char* const words :
+         {"adopted 1 running domain missing", "removed 2 orphaned nodes of dom6",
+          "removed 2 orphaned nodes of dom7"}) {
       const auto is_said = [&] { return daemon_.output().find(words) != std::string::npos; };
       ASSERT_TRUE(support::eventually(is_said)) << words;
     }

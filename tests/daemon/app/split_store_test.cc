@@ -229,10 +229,10 @@ TEST_F(SplitStore, A4_WithoutARingOfTheControlDomainItServesAndSaysWhatIsMissing
   // The log is written by a thread of its own.
   EXPECT_TRUE(eventually([&] {
     const std::string said = daemon_->output();
-    const auto at = said.find("the ring of domain 0 cannot be served");
+    const auto at = said.find("cannot attach the ring of dom0:");
     return at != std::string::npos && said.find("--event", at) != std::string::npos;
   })) << daemon_->output();
-  EXPECT_THAT(daemon_->output(), Not(HasSubstr("the ring of domain 3 cannot be served")));
+  EXPECT_THAT(daemon_->output(), Not(HasSubstr("cannot attach the ring of dom3:")));
 }
 
 }  // namespace

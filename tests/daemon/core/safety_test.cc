@@ -52,7 +52,7 @@ TEST_F(CoreTest, JournalFull_WriteGetsEnospcAndNothingChanges) {
   EXPECT_EQ(write(client, "/a", "2"), "EIO");
   journal.append_errno = 0;
   EXPECT_EQ(write(client, "/a", "3"), "OK");
-  EXPECT_THAT(observer.infos, ElementsAre(HasSubstr("accepted again")));
+  EXPECT_THAT(observer.infos, ElementsAre(HasSubstr("writes resumed")));
 }
 
 // It promised that writes would be accepted again by themselves.
@@ -64,7 +64,7 @@ TEST_F(CoreTest, Bug_ADamagedJournalIsSaidToStayReadOnlyAndWhatToDo) {
   EXPECT_EQ(write(client, "/a", "1"), "EIO");
   ASSERT_EQ(observer.errors.size(), 1U);
   EXPECT_THAT(observer.errors[0], HasSubstr("damaged"));
-  EXPECT_THAT(observer.errors[0], HasSubstr("move the journal's directory away"));
+  EXPECT_THAT(observer.errors[0], HasSubstr("move the journal directory aside"));
   EXPECT_THAT(observer.errors[0], Not(HasSubstr("as soon as")));
   journal.is_damaged = false;
   journal.append_errno = 0;

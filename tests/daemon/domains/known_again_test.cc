@@ -57,12 +57,10 @@ TEST_F(KnownAgain, WhoRunsKeepsWhatItOwnsAndIsServed) {
     EXPECT_EQ(device(gone), "ENOENT") << gone;
     EXPECT_EQ(is_introduced(gone), "F") << gone;
   }
-  EXPECT_THAT(
-      run->observer.warnings,
-      ElementsAre(HasSubstr("the state does not know, as after the loss of the journal: 1."),
-                  HasSubstr("removed 1 nodes of domain 6"),
-                  HasSubstr("removed 1 nodes of domain 7"),
-                  HasSubstr("removed 1 nodes of domain 8")));
+  EXPECT_THAT(run->observer.warnings, ElementsAre(HasSubstr("adopted 1 running domain missing"),
+                                                  HasSubstr("removed 1 orphaned node of dom6"),
+                                                  HasSubstr("removed 1 orphaned node of dom7"),
+                                                  HasSubstr("removed 1 orphaned node of dom8")));
   expect_index_matches();
   kill(5);
   EXPECT_EQ(device(5), "ENOENT");

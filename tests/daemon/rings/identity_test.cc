@@ -58,7 +58,7 @@ class Identity : public KeptRingTest {
     EXPECT_FALSE(run->domains.introduced(1));
     EXPECT_EQ(run->head.tree().find("/mine"), nullptr);
     EXPECT_THAT(run->observer.said,
-                Contains(HasSubstr("domain 1 is treated as a new domain: " + reason)));
+                Contains(HasSubstr("dom1 is treated as a new domain: " + reason)));
   }
 
  private:
