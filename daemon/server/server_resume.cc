@@ -1,4 +1,5 @@
-// Connections that outlive the process: taken up after a restart (docs/architecture.md, "Restart").
+// Server methods that resume preserved connections after a restart (docs/architecture.md,
+// "Restart").
 #include <fmt/format.h>
 
 #include <cassert>
@@ -28,8 +29,9 @@ void Server::resume_session(Connection& connection, const KeptSession& kept) {
   connection.log = kept.go_on;
   const auto open = transactions::read_branch_log(kept.log, head_.perm_table());
   if (!open) {
-    observer_.error(fmt::format("the transactions of {} are lost: byte {} of their log: {}",
-                                connection.describe(), open.error().offset, open.error().what));
+    observer_.error(
+        fmt::format("cannot restore the open transactions of {}: invalid log at offset {}: {}",
+                    connection.describe(), open.error().offset, open.error().what));
     return;
   }
   for (const auto& one : *open) {
@@ -51,7 +53,7 @@ void Server::answer_carried_out(Connection& connection, const Header& header,
   delivery_.send_reply(connection, header,
                        done.conflict ? reply_error(Error::kAgain) : reply_data());
   if (type != MessageType::kWatch) return;
-  // The event that every new watch begins with (B9).
+  // Every new watch fires an initial event (B9).
   const auto strings = protocol::split_strings<3>(payload);
   if (strings.count < 2) return;
   const auto path = canonical_path(connection, strings.at[0], Names::kSpecialToo);
@@ -68,13 +70,13 @@ void Server::refuse_poison(Connection& connection, const Header& header, std::st
   const bool stays_open =
       connection.peer().ring && domains_.served_always(connection.caller().domid);
   observer_.error(fmt::format(
-      "refusing request {} of {} with EIO{}: the daemon died {} "
-      "times in a row while it carried it out (type {}, {} bytes)",
-      connection.ordinal, connection.describe(), stays_open ? "" : " and ending the connection",
+      "rejecting request {} from {} with EIO{}: it crashed the daemon {} times in a row "
+      "(type {}, length {})",
+      connection.ordinal, connection.describe(), stays_open ? "" : " and closing the connection",
       deaths, header.type, payload.size()));
-  // After more deaths the request is not saved, because saving it may be what kills the daemon.
+  // After more than two crashes, do not save the request: saving it may be the cause of the crash.
   if (deaths <= 2) observer_.poison(connection, header, payload);
-  // The client regards its transaction as ended, whatever the reply.
+  // The client considers its transaction ended regardless of the reply.
   if (static_cast<MessageType>(header.type) == MessageType::kTransactionEnd) {
     drop_branch(connection, header.tx_id);
   }
