@@ -1,5 +1,6 @@
-// Taking up what a predecessor left. It is believed only as far as no access can go astray; more
-// than that cannot be known of bytes that a dying process may have damaged.
+// Adoption of the session area left by the previous process. A crashing process may have corrupted
+// the area, so it is validated, but only far enough to rule out out-of-bounds accesses. Other
+// corruption cannot be detected.
 #include <fmt/format.h>
 
 #include <unordered_set>
@@ -16,7 +17,8 @@ using session_layout::kFree;
 using session_layout::kRegionFactor;
 using session_layout::Set;
 
-/// No stream gets as far; sums with what a slot can hold do not overflow below it.
+/// Upper bound on stream positions. No real stream reaches it, and adding the capacity of a slot to
+/// a valid position cannot overflow.
 constexpr std::uint64_t kMaxPosition = std::uint64_t{1} << 62;
 
 bool sane_input(const Control& control, const Set& set) noexcept {
@@ -29,12 +31,13 @@ bool sane_input(const Control& control, const Set& set) noexcept {
 
 bool sane_stream(std::uint64_t begin, std::uint64_t used, std::uint64_t end, std::uint64_t origin,
                  std::uint64_t limit) noexcept {
-  const std::uint64_t place = begin - origin;  // of a wild one: far beyond the region
+  // A corrupt origin yields an offset far beyond the region.
+  const std::uint64_t place = begin - origin;
   return end <= kMaxPosition && begin <= used && used <= end && end - begin <= limit &&
          place <= limit * kRegionFactor - (end - begin);
 }
 
-/// Error: the part of the slot that is damaged.
+/// Validates a slot. The error names the invalid part.
 tl::expected<void, const char*> check_slot(const Control& control, std::uint32_t state,
                                            const Geometry& geometry) noexcept {
   const bool socket = state == static_cast<std::uint32_t>(SessionKind::kSocket);
@@ -119,7 +122,8 @@ void SessionArea::adopt_slots() {
   }
 }
 
-// The predecessor's spare pages, and those of slots in whose closing it died.
+// Releases the pages of all free slots and builds the free list. Free slots still have pages if the
+// previous process cached them for reuse or crashed while closing them.
 void SessionArea::give_back_free_slots() noexcept {
   const Geometry where = geometry();
   const std::uint32_t count = header().slots;

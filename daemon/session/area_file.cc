@@ -12,7 +12,7 @@
 #include <utility>
 
 #ifndef MFD_NOEXEC_SEAL
-#define MFD_NOEXEC_SEAL 0x0008U  // Linux 6.3; it complains about who says nothing
+#define MFD_NOEXEC_SEAL 0x0008U  // Linux 6.3 and later warn if no exec flag is given.
 #endif
 
 namespace vxs::daemon {
@@ -49,11 +49,11 @@ tl::expected<AreaFile, std::string> AreaFile::adopt(process::Descriptor fd) {
 }
 
 tl::expected<AreaFile, std::string> AreaFile::map(process::Descriptor fd, std::uint64_t size) {
-  // Without MAP_NORESERVE qemu-user asks for memory for all of it.
+  // Without MAP_NORESERVE, qemu-user tries to commit memory for the entire mapping.
   void* base =
       ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, fd.get(), 0);
   if (base == MAP_FAILED) return failed("mmap", size);
-  // A slot is to cost its own small pages, whatever shmem_enabled says.
+  // Disable huge pages regardless of shmem_enabled, so that a slot uses only the pages it touches.
   (void)::madvise(base, size, MADV_NOHUGEPAGE);
   return AreaFile(std::move(fd), static_cast<char*>(base), size);
 }

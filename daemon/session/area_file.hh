@@ -1,4 +1,4 @@
-// The session area's memory: a sealed memfd, sparse, mapped whole.
+// The memory that backs the session area: a sealed, sparse memfd that is mapped in full.
 #pragma once
 
 #include <cstdint>
@@ -10,14 +10,15 @@
 
 namespace vxs::daemon {
 
-/// One thread. Not copyable; moving keeps addresses.
+/// Owns the memfd and its mapping. Offsets and lengths are in bytes. Moving the object does not
+/// change the mapped address. Not thread-safe.
 class AreaFile {
  public:
-  /// A new one of `size` bytes, all zero and without pages. Errors: no memory, no descriptor, no
-  /// address space (RLIMIT_AS).
+  /// Creates a zero-filled file of `size` bytes without allocating pages. Fails if memory,
+  /// descriptors or address space (RLIMIT_AS) are exhausted.
   [[nodiscard]] static tl::expected<AreaFile, std::string> create(std::uint64_t size);
-  /// One that an earlier process made. Errors: not a memfd of ours (its size could change under us:
-  /// SIGBUS), no address space.
+  /// Maps a file created by a previous process. Fails if address space is exhausted, or if `fd` is
+  /// not a sealed memfd: an unsealed file could shrink and cause SIGBUS.
   [[nodiscard]] static tl::expected<AreaFile, std::string> adopt(process::Descriptor fd);
 
   AreaFile(AreaFile&& other) noexcept;
@@ -30,12 +31,13 @@ class AreaFile {
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
   [[nodiscard]] char* at(std::uint64_t offset) const noexcept { return base_ + offset; }
 
-  /// Makes sure that [offset, offset + length) has pages, so that a store to it cannot be SIGBUS.
-  /// False: no memory.
+  /// Allocates pages for [offset, offset + length), so that stores to the range cannot raise
+  /// SIGBUS. Returns false if out of memory.
   [[nodiscard]] bool reserve(std::uint64_t offset, std::uint64_t length) const noexcept;
-  /// Gives the pages of [offset, offset + length) back; it reads as zeroes then.
+  /// Frees the pages of [offset, offset + length). The range then reads as zeroes.
   void give_back(std::uint64_t offset, std::uint64_t length) const noexcept;
-  /// [offset, end) is left out of core dumps: terabytes of nothing.
+  /// Excludes everything from `offset` onwards from core dumps, which would otherwise contain
+  /// terabytes of zeroes.
   void leave_out_of_dumps(std::uint64_t offset) const noexcept;
 
  private:

@@ -1,9 +1,12 @@
-// The format of the session area's memory. Private to this folder.
+// The in-memory format of the session area. Private to this directory.
 //
-//   [Header][state words][slot blocks: 16 KiB each, the Control first, input after it]
-//   [slot data: output region, log region; sparse]
+// The area consists of, in this order:
+// - the Header;
+// - one state word per slot;
+// - one 16 KiB block per slot: the Control structure, followed by the input buffer;
+// - one sparse data range per slot: the output region, followed by the log region.
 //
-// A successor, maybe a newer program, reads it: a change of anything here needs a new kVersion.
+// The next process may be a newer binary, so any change to this format requires a new kVersion.
 #pragma once
 
 #include <sys/socket.h>
@@ -18,39 +21,40 @@
 
 namespace vxs::daemon::session_layout {
 
-inline constexpr std::uint64_t kMagic = 0x6165726165726977;  // "wirearea", as bytes
+inline constexpr std::uint64_t kMagic = 0x6165726165726977;  // "wirearea" in little-endian ASCII
 inline constexpr std::uint32_t kVersion = 3;
-/// Areas of this version and all up to ours are taken up.
+/// The oldest version that can be adopted. All versions up to kVersion are accepted.
 inline constexpr std::uint32_t kOldestVersion = kVersion;
 inline constexpr std::uint64_t kPage = 4096;
 
-/// Page tables are not shared between slots' data; so the data of one begins in one of its own.
+/// Aligns each slot's data range so that no two ranges share a page table.
 inline constexpr std::uint64_t kDataAlignment = 2 * 1024 * 1024;
-/// And at one of so many of its pages: a CPU keeps translations by an address's lower bits, and
-/// would have eight to sixteen places for all slots.
+/// Number of page colours. Each slot's data is offset by (index % kColours) pages, because the TLB
+/// is indexed by the low address bits and all slots would otherwise compete for 8 to 16 entries.
 inline constexpr std::uint64_t kColours = 64;
 inline constexpr std::uint64_t kStatesOffset = kPage;
 inline constexpr std::uint64_t kBlockSize = 4 * kPage;
 inline constexpr std::uint64_t kControlSize = 1024;
-/// The input shares a block with the control words, so that a quiet client needs only one page.
+/// The input buffer shares a block with the Control structure, so that a mostly idle client needs
+/// only one page.
 inline constexpr std::uint64_t kInputSize = kBlockSize - kControlSize;
-/// A region of output or log is this many times as large as what it may hold, so that there is
-/// always room for a second copy before or behind the first.
+/// Ratio of the size of an output or log region to its content limit. It guarantees that a second
+/// copy of the content always fits before or after the first.
 inline constexpr std::uint64_t kRegionFactor = 3;
 
 inline constexpr std::uint32_t kMaxSlots = (1U << 20) - 1;
 inline constexpr std::uint64_t kMinLimit = 64 * 1024;
 inline constexpr std::uint64_t kMaxLimit = 1024 * 1024 * 1024;
 
-/// Of a state word (32 bits each, so that a successor need not touch the pages of free slots):
-/// free, or the connection's kind.
+/// State word of a free slot. The state word of an open slot holds its SessionKind. The 32-bit
+/// words form a separate array, so that adoption does not have to touch the pages of free slots.
 inline constexpr std::uint32_t kFree = 0;
 
 constexpr std::uint64_t round_up(std::uint64_t size, std::uint64_t to) noexcept {
   return (size + to - 1) / to * to;
 }
 
-/// Where everything lies in an area of given limits.
+/// Computes byte offsets within an area from its slot count and limits.
 struct Geometry {
   std::uint64_t slots;
   std::uint64_t output_limit;
@@ -71,20 +75,22 @@ struct Geometry {
 struct Header {
   std::uint64_t magic;
   std::uint32_t version;
-  std::uint32_t control_size;  ///< sizeof(Control): another one is another layout
+  std::uint32_t control_size;  ///< sizeof(Control); a mismatch means a different layout
   std::uint32_t slots;
   std::uint32_t unused;
   std::uint64_t output_limit;
   std::uint64_t log_limit;
-  std::uint64_t checksum;  ///< of all above
+  std::uint64_t checksum;  ///< covers all preceding fields
 
   std::uint64_t tag;
   std::uint64_t restarts;
   std::uint64_t published_seq;
-  std::uint64_t in_flight;  ///< in_flight(); 0: none
+  std::uint64_t in_flight;  ///< encoded by in_flight(); 0 if no request is executing
 };
 
-/// The request that is carried out: slot + 1 (20 bits), deaths in it before (4), ordinal (40).
+/// Encoding of Header::in_flight, which identifies the executing request. From the high bits down:
+/// slot index + 1 (20 bits), number of previous crashes in this request (4 bits), ordinal (40
+/// bits).
 inline constexpr unsigned kOrdinalBits = 40;
 inline constexpr unsigned kCountBits = 4;
 inline constexpr std::uint64_t kOrdinalMask = (std::uint64_t{1} << kOrdinalBits) - 1;
@@ -94,8 +100,9 @@ constexpr std::uint64_t in_flight(std::uint64_t slot, std::uint64_t deaths,
          (ordinal & kOrdinalMask);
 }
 
-/// What is true together: kept twice, the selector says which one holds. Positions count the bytes
-/// of a stream since its beginning; `position - origin` is an offset into the stream's region.
+/// Values that must change atomically. Control holds two copies, and its selector identifies the
+/// current one. A position counts bytes since the start of a stream; `position - origin` is the
+/// offset into the stream's region.
 struct Set {
   std::uint64_t in_begin;
   std::uint64_t handled;
@@ -107,30 +114,34 @@ struct Set {
   std::uint64_t log_origin;
 };
 
+/// The per-slot control structure, at the start of the slot's block.
 struct Control {
   Set sets[2];
   std::uint64_t selector;
 
-  // Each changed by one store, after the bytes it stands for moved.
+  // Each of these is updated by a single store, after the corresponding bytes have been
+  // transferred.
   std::uint64_t in_origin;
   std::uint64_t in_end;
   std::uint64_t out_sent;
-  /// in_end and the socket's own count of bytes left to receive (session_slot.cc) together; 0: the
-  /// socket does not count yet.
+  /// The sum of in_end and the socket's peek offset, which decreases as bytes are received (see
+  /// SessionSlot::attach()). 0 if the peek offset has not been initialised yet.
   std::uint64_t in_counter;
-  /// out_sent when the last send began: while they are equal, `send.msg_len` is to be added.
+  /// The value of out_sent when the last send started. While the two are equal, `send.msg_len` has
+  /// not been added to out_sent yet.
   std::uint64_t send_at;
-  /// For a ring: the most bytes that this send moves.
+  /// Rings only: the maximum number of bytes that the current send transfers.
   std::uint64_t send_length;
-  /// A ring's req_cons is in_end less the first, its rsp_prod out_sent less the second.
+  /// Rings only: req_cons = in_end - ring_in_origin, and rsp_prod = out_sent - ring_out_origin.
   std::uint64_t ring_in_origin;
   std::uint64_t ring_out_origin;
-  /// Bytes that are being taken from the ring; 0: what in_end says is what the page says.
+  /// Number of bytes currently being consumed from the ring. If 0, in_end agrees with the ring
+  /// page.
   std::uint64_t ring_taking;
-  /// The record after which the ring's streams began anew last (a Seq).
+  /// Sequence number of the journal record that caused the most recent reset of the ring.
   std::uint64_t ring_begun;
 
-  // The identity of the client.
+  // Client identity.
   std::uint64_t connection;
   std::uint64_t descriptor;
   std::uint64_t next_tx;
@@ -139,10 +150,10 @@ struct Control {
   std::int32_t pid;
   std::uint32_t uid;
   std::uint32_t features;
-  std::uint32_t credits_back;  ///< of a ring; always 0 in areas of daemons that did not know it
+  std::uint32_t credits_back;  ///< rings only
   char command[16];
 
-  // Given to the kernel; the pointers are those of the process that runs.
+  // Arguments of sendmmsg(). Their pointers are valid only in the current process.
   mmsghdr send;
   iovec send_from;
 };
@@ -150,7 +161,7 @@ struct Control {
 static_assert(std::is_trivially_copyable_v<Header> && sizeof(Header) <= kStatesOffset);
 static_assert(std::is_trivially_copyable_v<Control> && sizeof(Control) <= kControlSize);
 
-/// Of what create() wrote once.
+/// Computes the checksum of the immutable header fields, which SessionArea::create() writes.
 [[nodiscard]] inline std::uint64_t checksum(const Header& header) noexcept {
   std::uint64_t sum = 14695981039346656037ULL;  // FNV-1a
   const auto* byte = reinterpret_cast<const unsigned char*>(&header);
@@ -160,9 +171,9 @@ static_assert(std::is_trivially_copyable_v<Control> && sizeof(Control) <= kContr
   return sum;
 }
 
-/// Stores one word, and keeps the compiler from moving other stores across it. No CPU fence is
-/// needed: a killed process leaves exactly what it had done up to some instruction, and no other
-/// process reads the area while this one lives.
+/// Stores one word and prevents the compiler from reordering other stores across it. No CPU fence
+/// is needed: a killed process leaves the effects of all instructions up to some point, and no
+/// other process reads the area while this one is alive.
 template <typename Word>
 inline void store_word(Word& word, std::type_identity_t<Word> value) noexcept {
   std::atomic_signal_fence(std::memory_order_seq_cst);
@@ -174,7 +185,7 @@ inline const Set& published(const Control& control) noexcept {
   return control.sets[control.selector & 1];
 }
 
-/// `next` holds from now on, in one step.
+/// Atomically makes `next` the current set of positions.
 inline void publish(Control& control, const Set& next) noexcept {
   const std::uint64_t other = 1 - (control.selector & 1);
   control.sets[other] = next;

@@ -21,7 +21,7 @@ using session_layout::kOrdinalMask;
 using session_layout::kPage;
 using session_layout::store_word;
 
-/// Closed slots that keep some pages for the next connection: clients come and go.
+/// Number of closed slots that retain a few pages for reuse, because clients are often short-lived.
 constexpr std::size_t kWarmSlots = 32;
 
 std::uint64_t limit_of(std::uint64_t wanted) noexcept {
@@ -29,13 +29,13 @@ std::uint64_t limit_of(std::uint64_t wanted) noexcept {
       std::clamp(wanted, session_layout::kMinLimit, session_layout::kMaxLimit), kPage);
 }
 
-/// A closed slot's memory stays, and soon it is another connection's: under ASan nobody may look at
-/// it meanwhile.
+/// Poisons or unpoisons a slot's memory under ASan. A closed slot stays mapped and is soon reused,
+/// so a use after close would otherwise go undetected.
 void set_access([[maybe_unused]] const AreaFile& file, [[maybe_unused]] const Geometry& where,
                 [[maybe_unused]] std::uint32_t index, [[maybe_unused]] bool allowed) noexcept {
 #if defined(VXS_ASAN)
   const auto set = allowed ? __asan_unpoison_memory_region : __asan_poison_memory_region;
-  // Of the streams, what any limit holds.
+  // Cover only the first kMinLimit bytes of each stream, which exist for any configured limit.
   constexpr std::uint64_t kOfStream = session_layout::kMinLimit;
   set(file.at(where.block(index)), session_layout::kBlockSize);
   set(file.at(where.data(index)), kOfStream);
@@ -150,9 +150,10 @@ std::vector<SessionSlot*> SessionArea::open_slots() const {
   return open;
 }
 
-// --- poison ----------------------------------------------------------------------
+// --- poison request detection ----------------------------------------------------
 
-// The word stays as it is: whoever dies before the next begin_request() leaves the same count.
+// Header::in_flight is left unchanged, so a crash before the next begin_request() does not increase
+// the count.
 void SessionArea::adopt_crash() {
   constexpr unsigned kMaxCount = (1U << kCountBits) - 1;
   const std::uint64_t word = header().in_flight;
@@ -163,7 +164,7 @@ void SessionArea::adopt_crash() {
   }
   const std::uint64_t handled = slots_[index]->progress().handled;
   const std::uint64_t ahead = (word - handled) & kOrdinalMask;
-  if (ahead == 0 || ahead > kOrdinalMask / 2) return;  // its reply is in the output
+  if (ahead == 0 || ahead > kOrdinalMask / 2) return;  // the reply was already published
   const auto count = static_cast<unsigned>(word >> kOrdinalBits) & kMaxCount;
   crash_ = Crash{.slot = static_cast<std::uint32_t>(index),
                  .ordinal = handled + ahead,

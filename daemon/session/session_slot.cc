@@ -19,12 +19,13 @@ using session_layout::kRegionFactor;
 using session_layout::Set;
 using session_layout::store_word;
 
-/// A flooding client costs little per pass.
+/// Bytes per recv() call. Limits the time that a flooding client takes in one loop iteration.
 constexpr std::size_t kReceiveSize = 8192;
-/// What a socket's peek offset begins at, and where it does so again, well before zero.
+/// The initial peek offset of a socket, and the threshold below which it is reset, well before it
+/// can reach zero.
 constexpr int kCounter = 0x7FFFFFFF;
 constexpr std::uint64_t kCountAnewBelow = 0x40000000;
-/// A closed slot keeps as much of each stream for the next connection.
+/// Bytes of each stream that a closed slot retains for the next connection.
 constexpr std::uint64_t kWarm = kPage;
 
 }  // namespace
@@ -62,8 +63,8 @@ void SessionSlot::take_up() noexcept {
   prepare_kernel_words();
 }
 
-// The predecessor's pointers are in them. The count was used up: where it was not zero, out_sent
-// moved on.
+// After adoption, the header still contains the pointers of the previous process. Clearing msg_len
+// is safe, because a non-zero count has already been added to out_sent.
 void SessionSlot::prepare_kernel_words() noexcept {
   control_->send = mmsghdr{};
   control_->send.msg_hdr.msg_iov = &control_->send_from;
@@ -77,7 +78,7 @@ void SessionSlot::release(bool keep_some) noexcept {
   block_reserved_ = false;
 }
 
-// --- who -----------------------------------------------------------------------
+// --- identity ------------------------------------------------------------------
 
 SessionPeer SessionSlot::peer() const noexcept {
   const char* end = std::find(std::begin(control_->command), std::end(control_->command), '\0');
@@ -94,7 +95,7 @@ void SessionSlot::set_command(std::string_view command) noexcept {
   std::copy_n(command.begin(), length, control_->command);
 }
 
-// --- how far -------------------------------------------------------------------
+// --- progress ------------------------------------------------------------------
 
 SessionSlot::Progress SessionSlot::progress() const noexcept {
   const Set& set = session_layout::published(*control_);
@@ -125,8 +126,9 @@ void SessionSlot::publish(const Progress& progress) noexcept {
 
 // --- input ---------------------------------------------------------------------
 
-// Bytes move only to where they do not overlap what they were, so that one store of the origin
-// moves them: before it the old ones are whole, after it the new ones.
+// Moves unhandled input to the front of the buffer if useful, and returns the free space. Source
+// and destination never overlap, so a single store to in_origin commits the move: the old copy is
+// intact before the store, and the new copy is complete after it.
 std::size_t SessionSlot::make_input_room() noexcept {
   Control& control = *control_;
   const std::uint64_t begin = session_layout::published(control).in_begin;
@@ -142,13 +144,13 @@ std::size_t SessionSlot::make_input_room() noexcept {
   return kInputSize - (control.in_end - control.in_origin);
 }
 
-// A socket has a peek offset, and the kernel takes every byte that is received from it (socket(7),
-// SO_PEEK_OFF). Nobody peeks: so, begun at a large number, it counts what was received, in the
-// kernel, and at the socket, which outlives us. A plain recv() is exact with it, and 0.3 us cheaper
-// than recvmmsg(), which would leave the count in the slot.
+// The kernel subtracts every received byte from a socket's peek offset (SO_PEEK_OFF in socket(7)).
+// The daemon never peeks, so an offset initialised to a large value acts as a counter of received
+// bytes. The counter is stored in the socket and survives a daemon crash. This makes plain recv()
+// crash-safe, and it is 0.3 us faster than recvmmsg(), which would write the count into the slot.
 tl::expected<void, int> SessionSlot::attach(int fd) {
   Control& control = *control_;
-  if (control.in_counter == 0) return count_anew(fd);  // nothing was received
+  if (control.in_counter == 0) return count_anew(fd);  // nothing has been received yet
   int left = 0;
   socklen_t length = sizeof left;
   if (::getsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &left, &length) != 0) {
@@ -162,13 +164,13 @@ tl::expected<void, int> SessionSlot::attach(int fd) {
     attached_ = true;
     return {};
   }
-  // The predecessor died in count_anew(), with all noted.
+  // The previous process crashed in reset_peek_offset(), after it had recorded all input.
   if (left == kCounter) return count_anew(fd);
   return tl::make_unexpected(EBADMSG);
 }
 
 bool SessionSlot::has_received(int fd) noexcept {
-  int left = -1;  // of a socket that does not count
+  int left = -1;  // -1 means that the peek offset is disabled
   socklen_t length = sizeof left;
   return ::getsockopt(fd, SOL_SOCKET, SO_PEEK_OFF, &left, &length) == 0 && left >= 0;
 }
@@ -201,7 +203,7 @@ tl::expected<std::size_t, int> SessionSlot::receive(int fd) {
 std::span<char> SessionSlot::input_room(std::size_t wanted) {
   const std::size_t room = std::min(make_input_room(), wanted);
   const std::uint64_t place = kControlSize + (control_->in_end - control_->in_origin);
-  // The control words' page is there: a ring of short requests needs no other.
+  // The control page is always allocated, and is sufficient for a ring with short requests.
   if (place + room > kPage && !block_reserved_) {
     if (!file_->reserve(block_offset_, kBlockSize)) return {};
     block_reserved_ = true;

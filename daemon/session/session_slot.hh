@@ -1,11 +1,11 @@
-// The memory of one connection that outlives the process: input, output, how far both are, and the
-// log of open transactions.
+// The state of one connection that survives a daemon restart: its input, its output, the positions
+// in both, and the log of its open transactions.
 //
-// Three rules keep it exact when the process is killed between any two instructions:
-// 1. The kernel counts the bytes that it moves, within the same system call. For sent
-//    bytes it writes the count into the slot (msg_len of sendmmsg()); for received bytes the socket
-//    has it. A private area needs no counts and uses send(), which is cheaper.
-// 2. Values that belong together change by one store: publish().
+// Three rules keep this state exact even if the process is killed between any two instructions:
+// 1. The kernel counts the bytes that it transfers, within the same system call. It writes the
+//    count of sent bytes into the slot (msg_len of sendmmsg()) and keeps the count of received
+//    bytes in the socket. A private area needs no counts and uses the cheaper send().
+// 2. Related values change together, with a single store in publish().
 // 3. Published bytes are never overwritten.
 #pragma once
 
@@ -25,84 +25,90 @@ namespace vxs::daemon {
 
 enum class SessionKind : std::uint32_t { kSocket = 1, kRing = 2 };
 
-/// The client at the other end when the slot was opened.
+/// The identity of the client at the time when the slot was opened.
 struct SessionPeer {
   DomId domid = 0;
   std::int32_t pid = 0;
   std::uint32_t uid = 0;
   std::uint32_t features = 0;
-  std::string_view command;  ///< at most 15 bytes are kept, up to the first NUL
+  std::string_view command;  ///< truncated to 15 bytes, or at the first NUL
 };
 
-/// The SessionArea makes and owns it. One thread.
+/// Created and owned by SessionArea. Errors are errno values. Not thread-safe.
 class SessionSlot {
  public:
   SessionSlot(const SessionSlot&) = delete;
   SessionSlot& operator=(const SessionSlot&) = delete;
 
-  // --- who -------------------------------------------------------------------
+  // --- identity --------------------------------------------------------------
   [[nodiscard]] std::uint32_t index() const noexcept { return index_; }
   [[nodiscard]] ConnectionId connection() const noexcept { return control_->connection; }
   [[nodiscard]] SessionKind kind() const noexcept {
     return static_cast<SessionKind>(control_->kind);
   }
-  /// The supervisor keeps the connection's descriptor under the name "client-<n>", with this n.
+  /// The number n in "client-<n>", the name under which the supervisor holds the socket.
   [[nodiscard]] std::uint64_t descriptor() const noexcept { return control_->descriptor; }
-  /// `command` points into the slot.
+  /// The `command` field of the result points into the slot.
   [[nodiscard]] SessionPeer peer() const noexcept;
   void set_command(std::string_view command) noexcept;
   void set_features(std::uint32_t features) noexcept { control_->features = features; }
   [[nodiscard]] TxId next_tx() const noexcept { return static_cast<TxId>(control_->next_tx); }
-  /// Takes effect at once, without publish(), so that no transaction id is given twice.
+  /// Takes effect immediately, without publish(), so that a transaction ID is never issued twice.
   void set_next_tx(TxId next) noexcept { session_layout::store_word(control_->next_tx, next); }
 
-  // --- how far ---------------------------------------------------------------
-  /// What publish() changes by one store. Positions count the bytes of a stream since it began.
+  // --- progress --------------------------------------------------------------
+  /// The values that publish() updates atomically. Positions count bytes since the start of a
+  /// stream.
   struct Progress {
-    std::uint64_t in_begin = 0;   ///< the input before this was handled
-    std::uint64_t handled = 0;    ///< number of the last request whose reply is in the output
-    std::uint64_t out_begin = 0;  ///< where a message begins, at or before sent()
-    std::uint64_t out_end = 0;    ///< the output before this may leave, and outlives the process
+    std::uint64_t in_begin = 0;  ///< input before this position has been handled
+    std::uint64_t handled = 0;  ///< ordinal of the last request whose reply is in the output
+    std::uint64_t out_begin = 0;  ///< a message boundary at or before sent()
+    std::uint64_t out_end = 0;  ///< output before this position is sendable and survives a crash
     std::uint64_t log_begin = 0;
     std::uint64_t log_end = 0;
   };
-  /// What was published last.
+  /// Returns the most recently published values.
   [[nodiscard]] Progress progress() const noexcept;
-  /// REQUIRES: no value falls, except after output().rewrite() or log().rewrite(); in_begin <=
-  /// in_end(), out_begin <= sent(), out_end <= output().end(), log_begin <= log_end <= log().end().
-  /// If out_begin is below output().begin(), that is used instead. The log gives its memory back
-  /// when it is empty (log_begin == log_end == log().end()).
+  /// Atomically replaces the published values. An out_begin below output().begin() is raised to
+  /// that position. The log releases its memory when it is empty (log_begin == log_end ==
+  /// log().end()).
+  ///
+  /// REQUIRES: no value decreases, except after output().rewrite() or log().rewrite().
+  /// REQUIRES: in_begin <= in_end(), out_begin <= sent() and out_end <= output().end().
+  /// REQUIRES: log_begin <= log_end <= log().end().
   void publish(const Progress& progress) noexcept;
 
   // --- input -----------------------------------------------------------------
-  /// After SessionArea::adopt(), before the input is used: counts the bytes that the last process
-  /// had received and not noted. Errors: EBADMSG: the counts contradict each other, so close the
-  /// connection; others: `fd` is not a unix socket.
+  /// Accounts for bytes that the previous process had received but not yet recorded. Call it after
+  /// SessionArea::adopt(), before using the input. EBADMSG means that the counts are inconsistent
+  /// and the connection must be closed. Any other error means that `fd` is not a Unix socket.
   [[nodiscard]] tl::expected<void, int> attach(int fd);
-  /// Whether any process has received from this socket with the help of a slot. If that slot is
-  /// lost, the position of the socket's next byte within a request is unknown.
+  /// Returns whether any process has received from this socket through a slot. If so, and the slot
+  /// is lost, the offset of the socket's next byte within a request is unknown.
   [[nodiscard]] static bool has_received(int fd) noexcept;
-  /// Receives at most 8 KiB, without waiting. Returns how many bytes came; 0: the peer sends no
-  /// more. Views of the input become invalid, because it may be moved. The first call includes
-  /// attach(). Errors:
-  /// - those of attach(), and EAGAIN;
-  /// - ENOBUFS: no room until more input is published as handled. This cannot happen if at most one
-  ///   message is not;
-  /// - ENOMEM: try again later, nothing is lost;
-  /// - ECONNRESET: the peer closed without reading everything. All that it sent has come, and the
-  ///   next call returns 0;
-  /// - others: the connection is broken.
+  /// Receives up to 8 KiB without blocking. Returns the number of bytes, or 0 at end of file.
+  /// Invalidates views of the input, which may be moved. Calls attach() first if necessary.
+  ///
+  /// Errors:
+  /// - EAGAIN, and the errors of attach().
+  /// - ENOBUFS: the buffer is full until more input is published as handled. This cannot happen if
+  ///   at most one message is unhandled.
+  /// - ENOMEM: no data was lost; retry later.
+  /// - ECONNRESET: the peer closed the socket without reading all output. Everything that it sent
+  ///   has been received, and the next call returns 0.
+  /// - Any other error: the connection is broken.
   [[nodiscard]] tl::expected<std::size_t, int> receive(int fd);
   [[nodiscard]] std::uint64_t in_end() const noexcept { return control_->in_end; }
-  /// The bytes from position `from` on. REQUIRES: progress().in_begin <= from <= in_end().
+  /// Returns the input starting at position `from`.
+  /// REQUIRES: progress().in_begin <= from <= in_end().
   [[nodiscard]] std::string_view input(std::uint64_t from) const noexcept {
     assert(progress().in_begin <= from && from <= in_end());
     return {block_ + session_layout::kControlSize + (from - control_->in_origin),
             control_->in_end - from};
   }
-  /// For rings: memory for up to `wanted` bytes of input. Copy n bytes into it, then call
-  /// add_input(n), which adds them by one store. Views of the input become invalid. The result is
-  /// shorter than `wanted` if there is not enough room, and empty if there is no memory.
+  /// For rings: returns a buffer for up to `max_size` bytes of input. Copy n bytes into it, then
+  /// call add_input(n) to commit them with a single store. Invalidates views of the input. The
+  /// buffer is shorter than `max_size` if space is insufficient, and empty if out of memory.
   [[nodiscard]] std::span<char> input_room(std::size_t wanted = session_layout::kInputSize);
   void add_input(std::size_t count) noexcept {
     session_layout::store_word(control_->in_end, control_->in_end + count);
@@ -113,59 +119,63 @@ class SessionSlot {
   [[nodiscard]] const SessionStream& output() const noexcept { return output_; }
   /// The position of the next byte to send.
   [[nodiscard]] std::uint64_t sent() const noexcept { return control_->out_sent; }
-  /// The bytes that may leave now: from sent() to the published end.
+  /// The bytes that are ready to be sent: from sent() to the published end.
   [[nodiscard]] std::string_view sendable() const noexcept;
-  /// Sends the sendable() bytes, without waiting and without SIGPIPE. Returns how many were sent; 0
-  /// if there were none. output().view() still shows them until all are sent and
-  /// output().forget_dead() or the next append() is called. Errors: EAGAIN; others: the peer reads
-  /// no more.
+  /// Sends sendable() without blocking or raising SIGPIPE. Returns the number of bytes sent, or 0
+  /// if there was nothing to send. Sent bytes remain in output().view() until all output has been
+  /// sent and output().reclaim_if_drained() or append() is called. Any error other than EAGAIN
+  /// means that the peer is no longer reading.
   [[nodiscard]] tl::expected<std::size_t, int> send(int fd);
-  /// Counts all sendable() bytes as sent, because the peer reads no more.
+  /// Marks all sendable() bytes as sent. Used when the peer is no longer reading.
   void discard_sendable() noexcept {
     session_layout::store_word(control_->out_sent, output_.published_end());
   }
 
-  /// For rings: call it before the next `count` bytes are copied to the page. If the process dies
-  /// before finish_send(), the next one knows that they may have been copied.
+  /// For rings: call before copying the next `count` bytes to the ring page. After a crash before
+  /// finish_send(), the next process can then detect that these bytes may have been copied.
   void begin_send(std::size_t count) noexcept;
-  /// `count` bytes were copied.
+  /// Records that `count` bytes were copied.
   void finish_send(std::size_t count) noexcept {
     session_layout::store_word(control_->out_sent, control_->out_sent + count);
     control_->send_length = 0;
   }
-  /// After SessionArea::adopt(): the `count` of a begin_send() without finish_send(); else 0. The
-  /// caller finds out how many bytes were copied and calls finish_send().
+  /// After SessionArea::adopt(), returns the `count` of a begin_send() that had no matching
+  /// finish_send(), or 0. The caller must determine how many bytes were copied and call
+  /// finish_send().
   [[nodiscard]] std::size_t unfinished_send() const noexcept;
 
   // --- rings -----------------------------------------------------------------
-  /// Our two indices of the ring's page. They are computed from the positions, so that one store
-  /// changes a position and its index.
+  /// The two ring indices that the daemon owns. They are derived from the stream positions, so a
+  /// single store updates both a position and its index.
   [[nodiscard]] std::uint32_t req_cons() const noexcept {
     return static_cast<std::uint32_t>(control_->in_end - control_->ring_in_origin);
   }
   [[nodiscard]] std::uint32_t rsp_prod() const noexcept {
     return static_cast<std::uint32_t>(control_->out_sent - control_->ring_out_origin);
   }
-  /// Sets both indices for the present positions. These are two stores. If the process dies between
-  /// them while a ring is reset, the next one finds the reset in the journal and repeats it.
+  /// Sets the indices that correspond to the current positions. This takes two stores. If the
+  /// process crashes between them during a ring reset, the next process finds the reset in the
+  /// journal and repeats it.
   void set_ring_indices(std::uint32_t req_cons, std::uint32_t rsp_prod) noexcept;
-  /// Adds `count` bytes to the input that were copied from the ring. Then write req_cons() to the
-  /// page, and call finish_taking(). If the process dies in between, the page may have the old
-  /// index.
+  /// Commits `count` bytes of input that were copied from the ring. The caller must then write
+  /// req_cons() to the ring page and call finish_consume(). After a crash in between, the page may
+  /// still hold the old index.
   void begin_taking(std::size_t count) noexcept {
     session_layout::store_word(control_->ring_taking, count);
     add_input(count);
   }
   void finish_taking() noexcept { session_layout::store_word(control_->ring_taking, 0); }
-  /// After SessionArea::adopt(): the `count` of a begin_taking() without finish_taking(); else 0.
+  /// After SessionArea::adopt(), returns the `count` of a begin_consume() that had no matching
+  /// finish_consume(), or 0.
   [[nodiscard]] std::uint32_t unfinished_taking() const noexcept {
     return static_cast<std::uint32_t>(control_->ring_taking);
   }
-  /// The record of the last introduction or reset of the ring that was completed in slot and page.
-  /// 0: none was. If the journal has a newer one, the next process repeats it.
+  /// Sequence number of the last introduction or ring reset that was fully applied to both the slot
+  /// and the ring page, or 0. If the journal has a newer one, the next process applies it again.
   [[nodiscard]] Seq ring_begun() const noexcept { return control_->ring_begun; }
   void set_ring_begun(Seq seq) noexcept { session_layout::store_word(control_->ring_begun, seq); }
-  /// Account::credits_back() of the ring's domain. 0: it has all its credits.
+  /// The time at which the ring's domain regains all its credits, as encoded by
+  /// Account::credits_back(). 0 if the domain has all its credits.
   [[nodiscard]] std::uint32_t credits_back() const noexcept { return control_->credits_back; }
   void set_credits_back(std::uint32_t when) noexcept {
     session_layout::store_word(control_->credits_back, when);
@@ -180,13 +190,13 @@ class SessionSlot {
 
   SessionSlot(const AreaFile& file, std::uint32_t index, std::uint64_t block, std::uint64_t data,
               std::uint64_t output_limit, std::uint64_t log_limit, bool is_private) noexcept;
-  /// Prepares a free slot for a new connection. The area has given its control page memory.
+  /// Prepares a free slot for a new connection. The area must have allocated the control page.
   void initialize() noexcept;
-  /// For SessionArea::adopt(): counts the bytes that were sent and not noted, and opens the
-  /// streams.
+  /// Called by SessionArea::adopt(). Accounts for bytes that were sent but not yet recorded, and
+  /// restores the streams.
   void take_up() noexcept;
-  /// Gives back the memory of a free slot. `keep_some`: all but a few pages, for the next
-  /// connection.
+  /// Releases the memory of a free slot. If `keep_warm` is set, a few pages are retained for the
+  /// next connection.
   void release(bool keep_some) noexcept;
   void prepare_kernel_words() noexcept;
   [[nodiscard]] std::size_t make_input_room() noexcept;
@@ -199,7 +209,7 @@ class SessionSlot {
   session_layout::Control* control_;
   SessionStream output_;
   SessionStream log_;
-  bool block_reserved_ = false;  ///< the whole block has memory, not only its control page
+  bool block_reserved_ = false;  ///< the whole block is allocated, not just its control page
   bool private_;                 ///< SessionArea::Options::is_private
   bool attached_ = false;
 };

@@ -11,9 +11,9 @@ using session_layout::Control;
 using session_layout::kPage;
 using session_layout::Set;
 
-/// Less than this in front of the content is not worth moving it.
+/// Moving the content to the front is not worthwhile if it recovers fewer bytes than this.
 constexpr std::uint64_t kMoveFrom = 16 * 1024;
-/// Reserved ahead at most, of a large stream.
+/// Maximum number of bytes that a large stream preallocates in one step.
 constexpr std::uint64_t kMaxStep = 1024 * 1024;
 
 constexpr std::uint64_t pages(std::uint64_t size) noexcept {
@@ -46,9 +46,9 @@ void SessionStream::restore() noexcept {
   begin_ = set.*words_.begin;
   end_ = set.*words_.end;
   origin_ = set.*words_.origin;
-  // All was sent, and its bytes may have been written over since.
+  // Everything was sent, and the memory may have been overwritten since.
   if (dead()) begin_ = origin_ = end_;
-  // Content has pages up to its end, whatever its owner did; what lies beyond is not known.
+  // The region is backed by pages up to the end of the content. The rest is unknown.
   reserved_ = pages(end_ - origin_);
   touched_ = region();
 }
@@ -78,13 +78,13 @@ bool SessionStream::rewrite(std::uint64_t from, std::string_view content,
   if (from >= this->published_end() && from + content.size() <= end_) {
     if (!content.empty()) std::memmove(memory_ + (from - origin_), content.data(), content.size());
     end_ = from + content.size();
-    // Where `from` is the published end, this may publish what follows it.
+    // If `from` is the published end, the caller may also publish some of the new content.
     if (published_end != this->published_end()) publish_content(published_end);
     return true;
   }
   if (size > limit_) return false;
   const std::uint64_t old = begin_ - origin_;
-  // In front of the old content, or behind it: the region is large enough for one of them.
+  // Write the new copy before or after the old one. The region is large enough for one of the two.
   const std::uint64_t place = size <= old ? 0 : end_ - origin_;
   if (!reserve(place + size)) return false;
   char* to = memory_ + place;
@@ -106,8 +106,9 @@ void SessionStream::forget_dead() noexcept {
 
 bool SessionStream::make_room(std::uint64_t count) {
   const std::uint64_t place = begin_ - origin_;
-  // Content moves only where it does not overlap itself, and only when half of the room is wasted:
-  // so each byte is moved once on average. At two thirds of the region it always can.
+  // Move the content only if source and destination do not overlap, which means that at least half
+  // of the used space is wasted. Each byte is therefore moved once on average. The condition always
+  // holds by the time the content starts two thirds of the way into the region.
   if (place >= kMoveFrom && place >= size()) move_to_front();
   return reserve(end_ - origin_ + count);
 }

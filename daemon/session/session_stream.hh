@@ -1,9 +1,9 @@
-// A stream kept in a wire slot: the output, or the log of open transactions.
+// A byte stream stored in a session slot: either the output or the log of open transactions.
 //
-// Positions count the stream's bytes since its beginning and stay what they are when bytes move in
-// memory. Published bytes, [begin(), published_end()), outlive the process; what lies behind them
-// is lost with it. Nothing published is ever overwritten: content that changes is written elsewhere
-// first, and one store makes it the true one.
+// Positions count bytes since the start of the stream and do not change when the content moves in
+// memory. Published bytes, [begin(), published_end()), survive a crash; later bytes do not.
+// Published bytes are never overwritten: modified content is first written elsewhere, and a single
+// store then switches to the new copy.
 #pragma once
 
 #include <cassert>
@@ -15,18 +15,19 @@
 
 namespace vxs::daemon {
 
-/// Owned by a SessionSlot. One thread. Views are valid until the next call that is not const.
+/// Owned by a SessionSlot. Views remain valid until the next non-const call. Not thread-safe.
 class SessionStream {
  public:
-  /// Which words of the published set are this stream's.
+  /// Selects the fields of the slot's control structure that belong to this stream.
   struct Words {
     std::uint64_t session_layout::Set::*begin;
     std::uint64_t session_layout::Set::*end;
     std::uint64_t session_layout::Set::*origin;
-    /// Bytes before it are of no use any more; nullptr: all are of use.
+    /// Bytes before this position have been sent and are no longer needed. nullptr for the log.
     std::uint64_t session_layout::Control::*sent;
   };
-  /// The region at `offset` of `file`, for `limit` bytes of content.
+  /// Uses the region at `offset` in `file`, and holds up to `limit` bytes of content. `file` and
+  /// `control` must outlive the stream.
   SessionStream(const AreaFile& file, std::uint64_t offset, std::uint64_t limit,
                 session_layout::Control& control, Words words) noexcept
       : file_(&file),
@@ -40,56 +41,60 @@ class SessionStream {
   [[nodiscard]] std::uint64_t end() const noexcept { return end_; }
   [[nodiscard]] std::uint64_t size() const noexcept { return end_ - begin_; }
   [[nodiscard]] std::uint64_t published_end() const noexcept;
-  /// Everything, published or not.
+  /// Returns all content, whether published or not.
   [[nodiscard]] std::string_view view() const noexcept { return view(begin_, end_); }
   /// REQUIRES: begin() <= from <= to <= end().
   [[nodiscard]] std::string_view view(std::uint64_t from, std::uint64_t to) const noexcept;
 
-  /// Adds `bytes`, and `more` behind them, at the end; they are not published yet. Neither are of
-  /// this stream. False, and nothing changed: no memory, or more than the limit.
+  /// Appends `bytes` followed by `suffix`, without publishing them. Neither may point into this
+  /// stream. Returns false and changes nothing if out of memory or if the limit would be exceeded.
   [[nodiscard]] bool append(std::string_view bytes, std::string_view more = {});
-  /// Drops what lies behind `position`. REQUIRES: published_end() <= position <= end().
+  /// Discards the content after `position`.
+  /// REQUIRES: published_end() <= position <= end().
   void truncate(std::uint64_t position) noexcept {
     assert(published_end() <= position && position <= end());
     end_ = position;
   }
-  /// What lies behind `from` becomes `content` (which may be taken from view()), in one step, of
-  /// which the part up to the position `published_end` is published at once. False, and nothing
-  /// changed: no memory, or more than the limit.
-  /// REQUIRES: begin() <= from <= end() and nothing behind `from` was sent; if `from` lies behind
-  /// published_end(), published_end == published_end(); else from <= published_end <= the new end.
+  /// Atomically replaces everything after `from` with `content`, which may point into view(), and
+  /// publishes the result up to position `published_end`. Returns false and changes nothing if out
+  /// of memory or if the limit would be exceeded.
+  ///
+  /// REQUIRES: begin() <= from <= end(), and nothing after `from` has been sent.
+  /// REQUIRES: if from > published_end(), then published_end == published_end(); otherwise from <=
+  /// published_end <= the new end.
   [[nodiscard]] bool rewrite(std::uint64_t from, std::string_view content,
                              std::uint64_t published_end);
-  /// If everything was sent (of a log: dropped), forgets it and frees the pages of a burst; view()
-  /// is empty then. append() does the same, so only a caller with nothing to append needs this.
+  /// If all content has been sent (or, for a log, discarded), empties the stream and frees its
+  /// excess pages. append() also empties a drained stream, so only callers with nothing to append
+  /// need this.
   void forget_dead() noexcept;
-  /// Whether it keeps more pages than an idle one should.
+  /// Returns whether the stream holds more pages than an idle stream should.
   [[nodiscard]] bool holds_burst() const noexcept { return touched_ > kKeep; }
 
-  /// Bytes of memory known to be reserved.
+  /// Number of bytes of the region that are known to be backed by pages.
   [[nodiscard]] std::uint64_t reserved() const noexcept { return reserved_; }
 
  private:
   friend class SessionSlot;
 
-  /// The bytes of memory that an empty stream keeps. More than that counts as a burst.
+  /// Bytes of memory that an empty stream retains. Anything above this is excess.
   static constexpr std::uint64_t kKeep = 64 * 1024;
 
   [[nodiscard]] std::uint64_t region() const noexcept {
     return limit_ * session_layout::kRegionFactor;
   }
   [[nodiscard]] bool dead() const noexcept;
-  /// Takes what is published for all there is.
+  /// Resets the stream to its published content.
   void restore() noexcept;
-  /// The published set was changed.
+  /// Called after the slot has published new positions.
   void published() noexcept;
   [[nodiscard]] bool make_room(std::uint64_t count);
   [[nodiscard]] bool reserve(std::uint64_t size);
   void move_to_front() noexcept;
-  /// Makes [begin_, published_end) at origin_ the published content.
+  /// Publishes [begin_, published_end), located relative to origin_, as the content.
   void publish_content(std::uint64_t published_end) noexcept;
   void give_back_tail() noexcept;
-  /// Frees all memory but the first `keep` bytes. Any content behind them is lost.
+  /// Frees all memory after the first `keep` bytes, including any content stored there.
   void shrink(std::uint64_t keep) noexcept;
 
   const AreaFile* file_;
@@ -100,11 +105,11 @@ class SessionStream {
   Words words_;
   std::uint64_t begin_ = 0;
   std::uint64_t end_ = 0;
-  /// Position of the region's first byte (modulo 2^64). The published origin is another one only
-  /// while nothing published is of use.
+  /// Stream position of the region's first byte (modulo 2^64). It differs from the published origin
+  /// only while no published byte is still needed.
   std::uint64_t origin_ = 0;
-  std::uint64_t reserved_ = 0;  ///< the region's first bytes that surely have pages
-  std::uint64_t touched_ = 0;   ///< beyond it nothing has
+  std::uint64_t reserved_ = 0;  ///< the region is backed by pages up to this offset
+  std::uint64_t touched_ = 0;  ///< the region has no pages beyond this offset
 };
 
 }  // namespace vxs::daemon

@@ -55,7 +55,8 @@ std::int64_t Grant::left_us() const noexcept {
 void Grant::ask_for(Seq last_seq) noexcept {
   if (asked_ == last_seq) return;
   asked_ = last_seq;
-  // A replicator whose socket is full has something to read, and then looks at the journal.
+  // A full socket is harmless: the replicator then has unread messages, and checks the journal
+  // after reading them.
   (void)::send(socket_.get(), &last_seq, sizeof last_seq, MSG_NOSIGNAL);
 }
 

@@ -1,9 +1,10 @@
-// The grant: up to which record the replicator of a shared store lets the daemon answer, and until
-// when (--durability quorum; docs/architecture.md, "Quorum").
+// The daemon's side of the lease that the replicator of an HA store issues (--durability quorum;
+// docs/architecture.md, "Quorum"). The lease states up to which journal record, and until what
+// time, the daemon may send replies.
 //
-// The replicator listens on a SOCK_SEQPACKET socket, `grant` in the run directory, and the daemon
-// connects. One message is one packet, in the byte order of the machine: a GrantMessage to the
-// daemon, a Seq to the replicator.
+// The replicator listens on the SOCK_SEQPACKET socket `lease` in the run directory, and the daemon
+// connects to it. Each packet is one message in host byte order: the replicator sends LeaseMessage,
+// and the daemon sends Seq.
 #pragma once
 
 #include <cstdint>
@@ -19,32 +20,35 @@
 
 namespace vxs::daemon {
 
-/// Its name in the run directory.
+/// Name of the socket in the run directory.
 inline constexpr const char* kGrantName = "lease";
 
 struct GrantMessage {
-  Seq seq = 0;                ///< a majority of other machines has all records up to this one
-  std::int64_t until_us = 0;  ///< CLOCK_BOOTTIME: from then on somebody else may serve the store
+  Seq seq = 0;  ///< all records up to this one are stored on a quorum
+  std::int64_t until_us = 0;  ///< CLOCK_BOOTTIME; after this, another host may take over
 };
 
-/// One thread.
+/// The connection to the replicator and the most recent lease received on it. Not thread-safe.
 class Grant {
  public:
-  /// Errors: no replicator listens at `run_dir`/grant; the text says what to do.
+  /// Connects to `run_dir`/lease. Fails if no replicator is listening; the message includes advice.
   [[nodiscard]] static process::StartResult<std::unique_ptr<Grant>> connect(
       const std::string& run_dir);
 
-  /// Takes all that has come, without waiting. Error, a phrase: there will be no grant any more,
-  /// and this process has to end.
+  /// Reads all pending messages without blocking. An error means that the lease will never be
+  /// renewed, so the daemon must exit.
   [[nodiscard]] tl::expected<void, std::string> receive();
-  /// The newest grant's; nothing before the first one.
+  /// The sequence number of the most recent lease, or nullopt before the first one.
   [[nodiscard]] std::optional<Seq> seq() const noexcept { return seq_; }
-  /// Bytes may leave now. Reads the clock, so that a process that was stopped finds out.
+  /// Returns whether output may be sent now. Reads the clock on every call, so that a process that
+  /// was suspended detects an expired lease.
   [[nodiscard]] bool holds() const noexcept { return left_us() > 0; }
-  /// Cold, so that it is not inlined where most daemons have no grant, and each reply would pay.
+  /// Microseconds until the lease expires. Marked cold to keep it from being inlined into the reply
+  /// path, which would slow down the majority of daemons that use no lease.
   [[nodiscard, gnu::cold]] std::int64_t left_us() const noexcept;
 
-  /// Tells the replicator that the daemon waits for the records up to `last_seq`, once for each.
+  /// Notifies the replicator that the daemon is waiting for the records up to `last_seq`. Repeated
+  /// calls with the same value send nothing.
   void ask_for(Seq last_seq) noexcept;
 
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }

@@ -17,11 +17,11 @@ using protocol::RingDirection;
 using protocol::RingReader;
 using protocol::RingWriter;
 
-/// Attempts to send in one turn. Limited, so that a guest that reads fast cannot hold the loop.
+/// Maximum number of writes per turn, so that a fast reader cannot monopolise the event loop.
 constexpr int kSendLooks = 4;
 
-/// The length of the frame at the front. The outbox holds whole frames, but for those that a dying
-/// daemon scribbled over: then it is all there is.
+/// Returns the size of the first frame. The outbox holds only complete frames, unless a crashing
+/// daemon corrupted it, so the result is capped at the number of bytes available.
 std::size_t frame_size(std::string_view frames) {
   const auto decoded = protocol::decode_frame(frames);
   return std::min(protocol::kHeaderSize + decoded.header.len, frames.size());
@@ -32,13 +32,13 @@ std::size_t frame_size(std::string_view frames) {
 Ring::Ring(DomId domid, std::unique_ptr<RingPage> page)
     : domid_(domid), page_(std::move(page)), view_(page_->bytes()) {}
 
-// The page's index is behind the slot's for a moment only, and the slot says so.
+// req_cons in the page lags behind the slot only briefly, and the slot records when it does.
 RingInput Ring::receive(DecodeResult& frame) {
   auto reader = RingReader::look(view_, RingDirection::kRequests);
   if (!reader) return RingInput::kBadIndex;
   seen_ = reader->available();
   frame = session->next_frame();
-  // Twice at most: a header, and the rest.
+  // This loop runs at most twice: once for the header and once for the payload.
   while (frame.status == DecodeStatus::kNeedMore && reader->available() > 0) {
     DecodeResult announced = frame;
     if (!session->has_input()) {
@@ -54,7 +54,7 @@ RingInput Ring::receive(DecodeResult& frame) {
     if (!take(*reader, std::min<std::size_t>(announced.missing, reader->available()))) {
       return RingInput::kNeedMore;
     }
-    // What was announced may be another thing than what was taken: the guest writes when it likes.
+    // Decode the private copy, because the guest may have changed the header since it was peeked.
     frame = session->next_frame();
   }
   if (frame.status == DecodeStatus::kTooLong) return RingInput::kTooLong;
@@ -67,7 +67,7 @@ bool Ring::take(RingReader& reader, std::size_t count) {
   SessionSlot& slot = session->slot();
   const std::span<char> room = slot.input_room(count);
   if (room.size() < count) return false;
-  // Guests that begin anew write zeroes over all of the page (hvmloader does).
+  // A restarting guest may zero the entire page, as hvmloader does.
   if (reader.cons() != slot.req_cons()) slot.set_ring_indices(reader.cons(), slot.rsp_prod());
   reader.read(room);
   slot.begin_taking(count);

@@ -1,5 +1,6 @@
-// One ring: its page, its event channel, and messages put together from the page's bytes. Knows no
-// dispatcher and no queue; daemon/transport/ring_server.hh decides when it is read and written.
+// A single Xenstore ring: its shared page, its event channel, and the framing of messages on it.
+// This class does no dispatching or scheduling; RingServer (ring_server.hh) decides when a ring is
+// read and written.
 #pragma once
 
 #include <cstdint>
@@ -18,90 +19,96 @@
 
 namespace vxs::daemon {
 
-/// The result of one look at the ring's requests.
+/// The result of Ring::receive().
 enum class RingInput : std::uint8_t {
-  kMessage,   ///< one whole request, taken
-  kNeedMore,  ///< no whole request yet
-  kBadIndex,  ///< A17: error 2
-  kTooLong,   ///< A7, A17: error 3
+  kMessage,  ///< a complete request was consumed
+  kNeedMore,  ///< no complete request is available yet
+  kBadIndex,  ///< invalid ring indices (A17: error 2)
+  kTooLong,  ///< oversized request (A7, A17: error 3)
 };
 
-/// The result of one attempt to send.
+/// The result of Ring::send().
 enum class RingOutput : std::uint8_t {
-  kDone,      ///< nothing is left that may leave
-  kFull,      ///< the guest has to read first
-  kMore,      ///< enough for one turn; there is room for more
-  kBadIndex,  ///< A17: error 2
+  kDone,  ///< all sendable output was written
+  kFull,  ///< the ring is full until the guest reads
+  kMore,  ///< the limit for one turn was reached, and output remains
+  kBadIndex,  ///< invalid ring indices (A17: error 2)
 };
 
-/// One thread. The ring's session holds the part of a request that was read, and the unsent output.
+/// Partially received requests and unsent output are stored in the ring's session. Not thread-safe.
 class Ring {
  public:
   Ring(DomId domid, std::unique_ptr<RingPage> page);
 
   [[nodiscard]] DomId domid() const noexcept { return domid_; }
   [[nodiscard]] protocol::RingPageView page() const noexcept { return view_; }
-  /// False after close().
+  /// Returns false after close().
   [[nodiscard]] bool open() const noexcept { return page_ != nullptr; }
-  /// Unmaps the page; nothing may be asked of the ring then but open().
+  /// Unmaps the page. Only open() may be called afterwards.
   void close() noexcept { page_.reset(); }
 
-  /// Looks once at the requests. kMessage: `frame` is the next one, until the next call, and the
-  /// page was told that it was taken. A request that fits the ring stays there until it is whole,
-  /// so that any daemon that is killed meanwhile, or ends, finds it again.
+  /// Tries to read one request. On kMessage, `frame` holds the request until the next call, and
+  /// req_cons has been advanced in the page. A request that fits in the ring is left there until it
+  /// is complete, so that any successor can read it if this daemon crashes or exits.
   [[nodiscard]] RingInput receive(protocol::DecodeResult& frame);
-  /// True if a look would find something new, or nonsense.
+  /// Returns whether receive() would find new data or a protocol violation.
   [[nodiscard]] bool has_input() const noexcept;
-  /// Part of a request lies in the ring. The guest may say nothing when it adds the rest: Linux
-  /// signals only what it writes into an empty ring.
+  /// Returns whether the ring holds an incomplete request. The guest may not signal when it writes
+  /// the rest: Linux signals only when it writes to an empty ring.
   [[nodiscard]] bool half_read() const noexcept { return seen_ > 0; }
-  /// A frame waits for more room than there is. The guest may say nothing when it makes room:
-  /// Linux signals only when it reads from a full ring.
+  /// Returns whether the next frame is larger than the free space in a ring that is not full. The
+  /// guest may not signal when it frees space: Linux signals only when it reads from a full ring.
   [[nodiscard]] bool short_of_room() const noexcept { return short_of_room_; }
 
-  /// Part of a message was taken from the ring, or is in it, and only we know the rest.
+  /// Return whether a request has been partly consumed, or a reply partly written. Only this daemon
+  /// then has the other part of the message.
   [[nodiscard]] bool mid_request() const noexcept { return session->has_input(); }
   [[nodiscard]] bool mid_reply() const noexcept { return frame_left_ > 0; }
-  /// The unwritten bytes of a reply that is partly in the ring.
+  /// Number of unwritten bytes of a partly written reply.
   [[nodiscard]] std::size_t frame_left() const noexcept { return frame_left_; }
 
-  /// Moves what may leave into the ring, at most a few ring sizes. Frames that fit the ring are
-  /// written whole or not at all: no guest is left with half a reply when the daemon dies.
+  /// Copies sendable output to the ring, up to a few times the ring size. A frame that fits in the
+  /// ring is written in full or not at all, so that a crash does not leave the guest with half a
+  /// reply.
   [[nodiscard]] RingOutput send(Outbox& outbox);
 
-  /// Zeroes the indices and forgets halves of messages (F2, F3, A20). Those of its session are
-  /// forgotten already.
+  /// Zeroes the indices and discards partial messages (F2, F3, A20). The session must already have
+  /// been reset.
   void reset_streams();
 
-  /// Call it before the first turn, unless the ring is reset. Sets our indices in the page from the
-  /// slot, including the bytes which an earlier process had moved and not noted. Indices that the
-  /// guest changed meanwhile count, as always. False: it is unknown what the guest was sent.
+  /// Reconciles the daemon's indices in the page with the slot, including bytes that the previous
+  /// process had transferred but not yet recorded. As always, indices that the guest has changed
+  /// take precedence. Call it before the first turn unless the ring is being reset. Returns false
+  /// if it is impossible to determine what was sent to the guest.
   [[nodiscard]] bool take_up();
-  /// After take_up(), and with the connection's output in the slot.
+  /// Restores the state of a partly written reply. Call it after restore_indices(), once the
+  /// connection's outbox is attached to the slot.
   void note_half_sent() { frame_left_ = session->half_sent(); }
 
-  // --- owned by the RingServer -----------------------------------------------
-  std::unique_ptr<Session> session;  ///< nullptr until it is served
-  bool taken_up = false;             ///< its session is of an earlier process, and to be resumed
-  bool lost_count = false;           ///< take_up() failed
-  std::optional<Port> port;          ///< ours; none if binding failed
-  Connection* connection = nullptr;  ///< nullptr until it is served
-  bool masked = false;               ///< the port is pending and not unmasked yet
+  // --- managed by RingServer -------------------------------------------------
+  std::unique_ptr<Session> session;  ///< nullptr until the ring is served
+  bool taken_up = false;  ///< the session was inherited and has not been resumed yet
+  bool lost_count = false;  ///< restore_indices() returned false
+  std::optional<Port> port;  ///< local port; nullopt if binding failed
+  Connection* connection = nullptr;  ///< nullptr until the ring is served
+  bool masked = false;  ///< the port fired and has not been unmasked yet
   bool paused = false;
-  bool queued = false;       ///< waits for its turn
-  std::int64_t used_us = 0;  ///< by its turns
-  bool is_slow = false;      ///< its last one took half of a pass, or its next one will take more
-  std::pair<std::int64_t, std::uint64_t> place{};  ///< in RingServer::backlog_, if queued
-  bool touched = false;  ///< an index moved: the guest is to be told at the end of the pass
-  bool listed = false;   ///< on the list of those
-  /// When it is looked at next, for it may go on without a signal.
+  bool queued = false;  ///< waiting for a turn
+  std::int64_t used_us = 0;  ///< total duration of the ring's turns
+  bool is_slow = false;  ///< the last turn used half of the time slice, or the next will be longer
+  std::pair<std::int64_t, std::uint64_t> place{};  ///< key in RingServer::backlog_, if queued
+  bool touched = false;  ///< an index moved; signal the guest at the end of the loop iteration
+  bool listed = false;  ///< listed in RingServer::notify_list_
+  /// Monotonic time of the next poll, if the guest may make progress without signalling.
   std::optional<std::int64_t> look_at_us;
-  unsigned looks = 0;  ///< how often it was looked at for that without success
+  unsigned looks = 0;  ///< consecutive polls without progress
 
  private:
-  /// Moves the next bytes of the requests into the slot. False: no memory.
+  /// Moves the next `count` request bytes from the ring to the slot. Returns false if out of
+  /// memory.
   [[nodiscard]] bool take(protocol::RingReader& reader, std::size_t count);
-  /// How many bytes to write into `room`: whole frames, or a part of one that never fits.
+  /// Returns how much of `bytes` to write into `capacity` bytes of free space: whole frames only,
+  /// or part of a frame that is larger than the ring.
   [[nodiscard]] std::size_t whole_frames(std::string_view bytes, std::size_t room);
 
   DomId domid_;
@@ -109,9 +116,9 @@ class Ring {
   protocol::RingPageView view_;
 
   bool short_of_room_ = false;
-  /// Bytes of the frame at the outbox's front that are not in the ring yet; 0 between frames.
+  /// Unwritten bytes of the frame at the front of the outbox; 0 between frames.
   std::size_t frame_left_ = 0;
-  /// The number of unread bytes when a look last found no whole request.
+  /// Number of unread bytes in the ring when receive() last found an incomplete request.
   std::uint32_t seen_ = 0;
 };
 

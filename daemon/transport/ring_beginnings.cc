@@ -8,7 +8,7 @@ void RingBeginnings::add(const store::ReplayedRecord& replayed) {
   const auto* record = std::get_if<store::StateRecord>(&replayed.record);
   if (record == nullptr) return;
   if (const auto* reset = std::get_if<store::ConnectionReset>(&record->change)) {
-    // RESET_WATCHES leaves the ring alone; it is a request of the connection's own.
+    // A reset requested by the connection itself is RESET_WATCHES, which does not affect the ring.
     const bool watches_only = record->request.connection == reset->connection;
     if (!reset->frozen && !watches_only) newest_[reset->connection] = record->seq;
   } else if (const auto* made = std::get_if<store::DomainIntroduced>(&record->change)) {

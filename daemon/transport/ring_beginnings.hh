@@ -1,5 +1,5 @@
-// Which rings began anew by the newest records of an earlier process: it may have been killed
-// between such a record and the ring's page.
+// Tracks the ring resets in the journal records that are replayed at start-up. The previous process
+// may have crashed after writing such a record but before resetting the ring page.
 #pragma once
 
 #include <map>
@@ -9,13 +9,13 @@
 
 namespace vxs::daemon {
 
-/// A plain value.
+/// Maps each ring connection to its most recent reset. Not thread-safe.
 class RingBeginnings {
  public:
-  /// For store::ReplayHook. A ring begins with its introduction (F2), and anew when it connects
-  /// again (A20) or is introduced again (F3).
+  /// Processes one replayed record; intended for store::ReplayHook. A ring is reset when its domain
+  /// is introduced (F2), when it reconnects (A20), and when it is reintroduced (F3).
   void add(const store::ReplayedRecord& replayed);
-  /// The newest record by which the ring of this connection began, once; 0: none.
+  /// Removes and returns the sequence number of the connection's most recent reset, or 0 if none.
   [[nodiscard]] Seq take(ConnectionId connection);
 
  private:

@@ -12,27 +12,29 @@
 namespace vxs::daemon {
 namespace {
 
-/// Turns of a ring that is alone with its backlog; the more are busy, the fewer each gets.
+/// Request budget that is divided among the rings in the backlog to size each turn.
 constexpr std::size_t kMostTurns = 16;
-/// Rings that have their turn in one pass.
+/// Maximum number of rings that get a turn in one loop iteration.
 constexpr std::size_t kRingsPerPass = 8;
-/// And no further one begins after so long: a guest's request may take twice as long.
+/// Time slice for rings in one loop iteration. No new turn starts after it has elapsed, although a
+/// single guest request may take twice as long.
 constexpr std::int64_t kPassUs = 200;
-/// Pending ports taken in one pass: a storm of signals must not hold up those who have requests.
+/// Maximum number of pending ports read per loop iteration, so that an event storm cannot delay
+/// guests that have requests.
 constexpr int kEventsPerPass = 64;
-/// A27: every ring is looked at once in kScanTicks ticks, 20 s, whatever its events say.
+/// Every ring is checked once per kScanTicks ticks (20 s), even without a notification (A27).
 constexpr std::int64_t kScanTickUs = 1'000'000;
 constexpr std::size_t kScanTicks = 20;
 
-/// A ring whose guest may go on without a signal is looked at after 0.25 ms, and then, while
-/// nothing moves, after twice as long each time, up to about a second.
+/// A ring whose guest may make progress without signalling is first polled after 0.25 ms. The
+/// interval doubles after each poll without progress, up to about one second.
 constexpr std::int64_t kFirstLookUs = 250;
 constexpr unsigned kMaxDoublings = 12;
 
-/// Whether an error of bind_interdomain() means that the domain has no such unbound port.
+/// Returns whether an error from bind_interdomain() means that the domain has no such unbound port.
 bool is_missing_port(int code) { return code == EINVAL || code == ESRCH || code == ENOENT; }
 
-/// Whether any of the fields that a daemon writes is set.
+/// Returns whether any of the page fields that a daemon writes is non-zero.
 bool was_served(protocol::RingPageView page) {
   return page.features() != 0 || page.load(protocol::kRingReqCons) != 0 ||
          page.load(protocol::kRingRspProd) != 0;
@@ -68,11 +70,11 @@ HypervisorResult<void> RingServer::watch_domains(std::function<void()> changed) 
   if (!port) return tl::unexpected(port.error());
   virq_ = *port;
   domains_changed_ = std::move(changed);
-  domains_changed_();  // an event of before the binding went nowhere
+  domains_changed_();  // events raised before the VIRQ was bound are lost
   return {};
 }
 
-// --- rings come and go -------------------------------------------------------
+// --- attaching and detaching -------------------------------------------------
 
 Ring* RingServer::find(DomId domid) const {
   const auto found = rings_.find(domid);
@@ -131,15 +133,16 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
   return *bound;
 }
 
-// A new domain has a zeroed page or none yet, whereas a soft reset preserves the page. Neither sign
-// suffices alone: a guest may clear its page, and a soft reset closes all ports.
+// A new domain has a zeroed page or no page yet, whereas a soft reset preserves the page. Neither
+// the page nor the port is sufficient evidence alone: a guest may clear its page, and a soft reset
+// closes all ports.
 bool RingServer::was_replaced(DomId domid, Port remote_port) {
   using State = InheritedChannel::State;
   const State channel = hypervisor_.inherited_channel(domid).state;
   if (channel == State::kConnected) return false;
   if (const auto page = hypervisor_.map_ring(domid)) {
     if (was_served(protocol::RingPageView((*page)->bytes()))) return false;
-    // A graceful stop publishes the features again, so the guest has not merely cleared them.
+    // A clean shutdown republishes the features, so the guest cannot merely have cleared them.
     const auto waiting = waiting_.find(domid);
     const bool saved_with_features =
         waiting == waiting_.end()
@@ -148,7 +151,7 @@ bool RingServer::was_replaced(DomId domid, Port remote_port) {
                   (waiting->second.session->slot().peer().features & kFeatureReconnect) != 0;
     if (saved_with_features) return true;
   } else if (page.error() != EINVAL) {
-    return false;  // the grant may exist: the failure is ours
+    return false;  // a local failure; the grant may still exist
   }
   if (channel == State::kClosed) return true;
   if (remote_port == 0) return false;
@@ -196,12 +199,12 @@ void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
   if (*anew) {
     begin_anew(*ring);
   } else {
-    // The guest was told that nobody listens to it any more; that stays true (A17).
+    // If the page already reports a ring violation to the guest, keep the ring disabled (A17).
     const auto error = static_cast<RingError>(page.error());
     const bool told = connection.has_feature(kFeatureError) &&
                       (error == RingError::kIndex || error == RingError::kProtocol);
     if (told) server_->freeze(connection);
-    // A daemon killed between pending and unmask left it masked.
+    // The port is still masked if the previous daemon crashed between reading and unmasking it.
     ring->masked = true;
     if (resumed_) resume(*ring);
   }
@@ -217,10 +220,10 @@ void RingServer::begin_anew(Ring& ring) {
   ring.reset_streams();
   VXS_CRASH_POINT("ring-reset-page");
   if (page.error() != 0) page.set_error(0);
-  // From here on a restart does not repeat it.
+  // After this store, a restart no longer repeats the reset.
   ring.session->slot().set_ring_begun(server_->journal().last_seq());
   VXS_CRASH_POINT("ring-reset-begun");
-  // Last: the guest goes on when it sees it (A20, A21).
+  // This must come last, because the guest resumes as soon as it sees the change (A20, A21).
   if (page.connection() == protocol::kRingReconnect) page.set_connection(protocol::kRingConnected);
 }
 
@@ -292,7 +295,7 @@ bool RingServer::take_event() {
     return true;
   }
   const auto found = by_port_.find(*port);
-  if (found == by_port_.end()) return true;  // unbound since, or not attached yet
+  if (found == by_port_.end()) return true;  // already unbound, or not attached yet
   VXS_CRASH_POINT("event-pending");
   found->second->masked = true;
   queue(*found->second);
@@ -308,7 +311,7 @@ void RingServer::on_events() {
 
 bool RingServer::domain_exception_pending() {
   if (!virq_) return true;
-  // This terminates, because a ring's port stays masked once it has been read.
+  // This loop terminates because a ring's port stays masked once it has been read.
   while (!virq_taken_ && take_event()) {
   }
   if (virq_taken_) virq_due_.enable_after(0);
@@ -355,7 +358,7 @@ void RingServer::serve_backlog() {
   const std::size_t most = std::min(backlog_.size(), kRingsPerPass);
   for (std::size_t served = 0; served < most && !backlog_.empty() && now < until; ++served) {
     Ring& ring = *backlog_.begin()->second;
-    if (served > 0 && ring.is_slow) break;  // the others get their replies first
+    if (served > 0 && ring.is_slow) break;  // send the other rings' replies first
     backlog_.erase(backlog_.begin());
     ring.queued = false;
     least_used_us_ = ring.used_us;
@@ -363,7 +366,7 @@ void RingServer::serve_backlog() {
     const std::int64_t begun = std::exchange(now, server_->clock().monotonic_us());
     ring.used_us += std::max<std::int64_t>(now - begun, 1);
     ring.is_slow = now - begun >= kPassUs / 2 || (ring.open() && ring.connection->ends_long);
-    if (ring.open()) finish_turn(ring);  // else its own request ended it
+    if (ring.open()) finish_turn(ring);  // a request may have detached its own ring
   }
 }
 
@@ -451,7 +454,7 @@ void RingServer::expect_no_more(Ring& ring) {
 void RingServer::hurry() {
   if (expected_.empty()) return;
   const std::int64_t next = expected_.begin()->first;
-  if (hurry_at_us_ && *hurry_at_us_ <= next) return;  // it comes, maybe for nothing
+  if (hurry_at_us_ && *hurry_at_us_ <= next) return;  // the timer is already armed early enough
   hurry_at_us_ = next;
   hurry_.enable_after(std::max<std::int64_t>(next - server_->clock().monotonic_us(), 0));
 }
@@ -467,7 +470,7 @@ void RingServer::look_at_expected() {
   hurry();
 }
 
-// --- beginning anew, and the end ---------------------------------------------
+// --- reconnection, outages and handover --------------------------------------
 
 bool RingServer::asks_to_reconnect(const Ring& ring) const {
   return ring.connection->has_feature(kFeatureReconnect) &&
@@ -509,7 +512,7 @@ std::optional<RingServer::Outage> RingServer::outage(DomId domid) const {
   const bool attached = ring != nullptr && ring->connection != nullptr;
   if (attached && !ring->connection->is_frozen()) return std::nullopt;
   if (const auto known = outages_.find(domid); known != outages_.end()) return known->second;
-  // The failure happened in a previous process.
+  // The failure occurred in a previous process.
   return Outage{.frozen = attached,
                 .since_us = started_us_,
                 .cause = attached ? "protocol violation before the daemon last restarted"
@@ -542,7 +545,7 @@ void RingServer::flush() {
   for (const Connection* connection : dirty_) {
     const auto found = by_connection_.find(connection);
     if (found == by_connection_.end()) {
-      // Publishing makes the events of an unattached ring survive this process.
+      // Publish the events of an unattached ring so that they survive a restart.
       const auto waiting = waiting_.find(connection->caller().domid);
       if (waiting != waiting_.end()) waiting->second.session->publish(*server_);
       continue;

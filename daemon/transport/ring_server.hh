@@ -1,10 +1,14 @@
-// Serves guests on their rings, as SocketServer does clients on the socket: reads requests, hands
-// them to the Server, and writes replies and watch events. Conformance A15..A27.
+// Serves guests over their Xenstore rings: reads requests, passes them to the Server, and writes
+// replies and watch events (conformance items A15..A27). SocketServer is the equivalent for
+// sockets.
 //
-// The Server needs the rings and the rings need the Server, so construct them in this order:
-//   RingServer rings(loop, hypervisor);  Server server(…, rings);  rings.start(server);
-// In each pass of the loop call serve_backlog(), then server.end_of_pass(), then flush(). Destroy
-// the RingServer before the hypervisor; the Server may be destroyed before both.
+// The Server and the RingServer depend on each other, so set them up in this order:
+// 1. RingServer rings(loop, hypervisor);
+// 2. Server server(..., rings);
+// 3. rings.start(server, recovered);
+//
+// In each loop iteration, call serve_backlog(), server.end_of_pass() and flush(), in that order.
+// Destroy the RingServer before the hypervisor. The Server may be destroyed before both.
 #pragma once
 
 #include <cstdint>
@@ -32,37 +36,38 @@
 
 namespace vxs::daemon {
 
-/// Main thread. In each pass a few rings get a turn, and in each turn a few requests are carried
-/// out. The ring whose turns took the least time so far comes first, so that a guest that asks
-/// little does not wait for guests that ask much. A ring is not read while
-/// Connection::is_backed_up().
+/// In each loop iteration a few rings get a turn, and each turn executes a few requests. The ring
+/// that has used the least time goes first, so that a quiet guest does not wait behind busy ones. A
+/// ring is not read while Connection::is_backed_up() is true. Main thread only.
 class RingServer final : public Rings {
  public:
-  /// `loop` and `hypervisor` outlive this object.
+  /// `loop` and `hypervisor` must outlive this object.
   RingServer(EventLoop& loop, Hypervisor& hypervisor);
   ~RingServer() override;
 
-  /// The sessions, and what recovery found. All must outlive this object.
+  /// The sessions and the results of recovery. All must outlive the RingServer.
   struct Recovered {
     Sessions& sessions;
     const store::RecoveryReport& report;
     RingBeginnings& beginnings;
   };
-  /// Call it once, before attach(): begins to wait for events of Xen.
+  /// Starts listening for event channel notifications. Call it once, before attach().
   void start(Server& server, const Recovered& recovered);
-  /// Call it once, after Server::recover(): continues the sessions of the last process, including
-  /// those of rings that cannot be attached yet. Closes slots whose domain is gone.
+  /// Resumes the sessions of the previous process, including those of rings that cannot be attached
+  /// yet, and closes the slots of domains that no longer exist. Call it once, after
+  /// Server::recover().
   void resume();
 
-  /// Calls `changed` when Xen says that a domain changed (VIRQ_DOM_EXC), once per pass at most.
-  /// Also calls it at once, because Xen does not report earlier changes. Errors: an errno.
+  /// Calls `on_change` when Xen reports a domain state change (VIRQ_DOM_EXC), at most once per loop
+  /// iteration. Also calls it immediately, because Xen does not report earlier changes. The error
+  /// is an errno value.
   [[nodiscard]] HypervisorResult<void> watch_domains(std::function<void()> changed);
 
-  /// The store domain's own ring (A24): maps it and binds its port, like attach(). Serve it as an
-  /// ordinary ring of `domid`, with a privileged caller. Errors: an errno.
+  /// Maps the store domain's own ring and binds its port, like attach() (A24). Serve it as an
+  /// ordinary ring of `domid` with a privileged caller. The error is an errno value.
   [[nodiscard]] HypervisorResult<Port> attach_own(DomId domid);
 
-  // --- Rings -------------------------------------------------------------------
+  // --- Rings interface ---------------------------------------------------------
   [[nodiscard]] tl::expected<Port, AttachError> attach(DomId domid, Port remote_port,
                                                        bool honour_page_port) override;
   [[nodiscard]] bool was_replaced(DomId domid, Port remote_port) override;
@@ -76,53 +81,53 @@ class RingServer final : public Rings {
   void owes(DomId domid, std::uint32_t credits_back) override;
   void beginning_recorded(DomId domid, Seq seq) override;
 
-  // --- the loop's side ---------------------------------------------------------
-  /// Reads no new requests from now on. A request of which a part was read is read to its end, and
-  /// replies are still written.
+  // --- event loop interface ----------------------------------------------------
+  /// Stops reading new requests. Partly consumed requests are still read to completion, and replies
+  /// are still written.
   void stop_reading();
-  /// True if a guest has not read all replies and events, or if a part of a request was read.
+  /// Returns whether any ring has unwritten replies or events, or a partly consumed request.
   [[nodiscard]] bool unfinished() const;
-  /// True if rings wait for their turn: the loop must not sleep.
+  /// Returns whether any ring is waiting for a turn, in which case the event loop must not block.
   [[nodiscard]] bool has_backlog() const noexcept { return !backlog_.empty(); }
-  /// True if the next turn may take long: let answers leave first.
+  /// Returns whether the next turn may be slow, in which case pending replies should be sent first.
   [[nodiscard]] bool begins_slowly() const {
     return !backlog_.empty() && backlog_.begin()->second->is_slow;
   }
-  /// Gives a few rings their turn.
+  /// Gives a turn to a few of the waiting rings.
   void serve_backlog();
   /// Writes replies and events to the rings, and signals their guests.
   void flush();
 
-  /// Call it before Sessions::save(): copies the indices of each ring's page into its slot, because
-  /// a guest that resets its ring may have changed them. Also publishes the features again, which
-  /// was_replaced() relies on.
+  /// Copies the indices from each ring page into its slot, because a guest that resets its ring may
+  /// have changed them. Also republishes the features, which was_replaced() relies on. Call it
+  /// before Sessions::save().
   void note_indices();
 
-  /// Prepares the rings for another program, to which the event channels pass: unmasks them,
-  /// unbinds VIRQ_DOM_EXC, and withdraws all features but `features` (A19). Returns for each ring
-  /// its port, and the bytes that were not handled or sent.
+  /// Prepares the rings for handover to another daemon, which inherits the event channels: unmasks
+  /// the ports, unbinds VIRQ_DOM_EXC, and withdraws all features except `features` (A19). Returns
+  /// each ring's port, unhandled input and unsent output.
   [[nodiscard]] std::vector<store::migration::LiveConnection> hand_over(std::uint32_t features);
 
-  /// Looks for requests in the next `count` rings, in case a signal was lost (A27). A timer gets to
-  /// each ring every 20 s.
+  /// Checks the next `count` rings for requests, in case a notification was lost (A27). A timer
+  /// covers every ring once in 20 s.
   void scan(std::size_t count);
 
-  /// Looks at the rings in expected_ whose time has come. A timer calls it.
+  /// Queues the rings in poll_queue_ that are due. Called by a timer.
   void look_at_expected();
 
   [[nodiscard]] std::size_t ring_count() const noexcept { return rings_.size(); }
 
-  /// The reason why a ring is not served.
+  /// Describes why a ring is not being served.
   struct Outage {
-    bool frozen = false;        ///< after a protocol violation; otherwise it could not be attached
-    std::int64_t since_us = 0;  ///< wall clock; not earlier than the start of this process
+    bool frozen = false;  ///< true after a ring violation; false if it could not be attached
+    std::int64_t since_us = 0;  ///< wall clock; never before the start of this process
     std::string cause;
   };
-  /// The outage of a domain that should have a ring, or nothing if its ring is served.
+  /// For a domain that should have a ring, returns its outage, or nullopt if the ring is served.
   [[nodiscard]] std::optional<Outage> outage(DomId domid) const;
 
  private:
-  /// Why a ring is frozen, for the guest and for the log.
+  /// The reason for disabling a ring: an error code for the guest and a description for the log.
   struct Offence {
     RingError error;
     std::string_view what;
@@ -132,21 +137,24 @@ class RingServer final : public Rings {
   struct WaitingSession {
     Connection* connection = nullptr;
     std::unique_ptr<Session> session;
-    bool needs_reset = false;   ///< the page's indices have to be reset
-    bool needs_resume = false;  ///< it comes from an earlier process: see resume_session()
-    bool saved = false;         ///< the previous daemon saved it at a graceful stop
+    bool needs_reset = false;  ///< the ring indices must be reset
+    bool needs_resume = false;  ///< inherited from the previous process; see resume_session()
+    bool saved = false;  ///< saved by the previous daemon at a clean shutdown
   };
 
-  // ring_server_sessions.cc
-  /// Finds or creates the session of a ring's connection. Nothing: no slot or no memory.
+  // Session handling, defined in ring_server_sessions.cc.
+  /// Finds or creates the session of a ring's connection. Returns nullopt if out of slots or
+  /// memory.
   [[nodiscard]] std::optional<WaitingSession> take_session(Connection& connection, Begin begin);
   [[nodiscard]] SessionSlot* add_slot(const Connection& connection, Seq begun);
-  /// Gives a ring its session. True: the session is new, so the ring's indices have to be reset.
-  /// Nothing: there is no memory for a session.
+  /// Assigns a session to a ring. Returns true if the session is new, so that the ring indices must
+  /// be reset, or nullopt if out of memory.
   [[nodiscard]] std::optional<bool> open_session(Ring& ring, Begin begin);
-  /// Replaces a ring's session with a new one that has only its unsent events. False: no memory.
+  /// Replaces a ring's session with a new one that contains only its unsent watch events. Returns
+  /// false if out of memory.
   [[nodiscard]] bool replace_session(Ring& ring);
-  /// Restores open transactions, and answers a request that the last process executed.
+  /// Restores open transactions, and replies to a request that the previous process executed but
+  /// did not reply to.
   void resume_session(Connection& connection, Session& session);
   void resume(Ring& ring);
   void close_session(Session& session);
@@ -154,71 +162,74 @@ class RingServer final : public Rings {
   [[nodiscard]] Ring* find(DomId domid) const;
   [[nodiscard]] HypervisorResult<Port> add(DomId domid, std::unique_ptr<RingPage> page,
                                            Port remote_port);
-  /// Reads one pending port, and queues its ring or notes VIRQ_DOM_EXC. False: none was pending.
+  /// Reads one pending port and either queues its ring or records VIRQ_DOM_EXC. Returns false if no
+  /// port was pending.
   bool take_event();
   void on_events();
-  /// Puts a ring into backlog_.
+  /// Adds a ring to backlog_.
   void queue(Ring& ring);
-  /// Writes output, then reads until the clock says `until_us`, `budget` requests at most.
+  /// Writes output, then executes up to `budget` requests, stopping at `deadline_us` (monotonic).
   void turn(Ring& ring, std::size_t budget, std::int64_t until_us);
   void read(Ring& ring, std::size_t budget, std::int64_t until_us);
   void write(Ring& ring);
-  /// Ends a turn: queues the ring again if it has more requests, else waits for the guest's signal.
+  /// Requeues the ring if it has more requests; otherwise unmasks its port to await the next
+  /// signal.
   void finish_turn(Ring& ring);
-  /// Puts a ring into expected_.
+  /// Adds a ring to poll_queue_, with exponential backoff.
   void expect(Ring& ring);
   void expect_no_more(Ring& ring);
-  /// Sets the timer for the first ring of expected_.
+  /// Arms poll_timer_ for the earliest entry of poll_queue_.
   void hurry();
   [[nodiscard]] bool may_read(const Ring& ring) const;
   [[nodiscard]] bool asks_to_reconnect(const Ring& ring) const;
-  /// Whether the guest asks for a reset and has room in the journal for the record of it.
+  /// Returns whether the guest requests a reconnect and its journal quota allows recording the
+  /// reset.
   [[nodiscard]] bool may_reconnect(const Ring& ring) const;
   void reconnect(Ring& ring);
-  /// Resets the slot's streams and the page's indices, and tells the guest (words `error` and
-  /// `connection` of the page). The journal's last record must be the cause of the reset.
+  /// Resets the slot's streams and the ring indices, and reports this to the guest through the
+  /// `error` and `connection` fields of the page. The last journal record must be the cause of the
+  /// reset.
   void begin_anew(Ring& ring);
   void freeze(Ring& ring, const Offence& offence);
   void note_touched(Ring& ring);
   void notify(Ring& ring);
   void warn(DomId domid, std::string_view sentence);
-  /// Records why a ring could not be attached. Repeated failures keep the time of the first.
+  /// Records why a ring could not be attached. Repeated failures keep the time of the first one.
   void record_attach_failure(DomId domid, std::string cause);
 
   EventLoop& loop_;
   Hypervisor& hypervisor_;
   Server* server_ = nullptr;
-  std::optional<Recovered> recovered_;  ///< from start() on
+  std::optional<Recovered> recovered_;  ///< set by start()
   bool resumed_ = false;
   Interest events_;
   Interest scan_;
   std::function<void()> domains_changed_;
   std::optional<Port> virq_;
-  bool virq_taken_ = false;  ///< VIRQ_DOM_EXC was read, and domains_changed_ is still to be called
-  Interest virq_due_;        ///< calls on_events() when the VIRQ was read elsewhere
+  bool virq_taken_ = false;  ///< VIRQ_DOM_EXC was read, but domains_changed_ has not run yet
+  Interest virq_due_;  ///< calls on_events() if the VIRQ was read elsewhere
   std::map<DomId, std::unique_ptr<Ring>> rings_;
-  std::map<DomId, WaitingSession> waiting_;  ///< of rings that cannot be attached yet
+  std::map<DomId, WaitingSession> waiting_;  ///< sessions of rings that cannot be attached yet
   std::unordered_map<Port, Ring*> by_port_;
   std::unordered_map<const Connection*, Ring*> by_connection_;
-  /// Rings that wait for their turn. The key is the time that their turns took so far, then the
-  /// order in which they were queued (A11).
+  /// Rings that are waiting for a turn, ordered by time used and then by arrival (A11).
   std::map<std::pair<std::int64_t, std::uint64_t>, Ring*> backlog_;
-  std::uint64_t queued_ = 0;  ///< how often a ring was queued
-  /// The time used by the ring that had the last turn. A ring that was idle counts as having used
-  /// as much, so that it cannot save up time.
+  std::uint64_t queued_ = 0;  ///< incremented whenever a ring is queued
+  /// The time used by the ring that had the most recent turn. A ring that was idle is raised to
+  /// this value when it is queued, so that it cannot accumulate an advantage.
   std::int64_t least_used_us_ = 0;
-  /// Rings to look at again soon, each with the time for it, because Linux does not always signal
-  /// that it wrote the rest of a request or made room for a reply. Also rings whose reply waits for
-  /// memory.
+  /// Rings to poll, ordered by due time. Polling is needed because Linux does not always signal
+  /// after writing the rest of a request or freeing space for a reply. Rings whose reply is
+  /// deferred for lack of memory are also polled.
   std::set<std::pair<std::int64_t, Ring*>> expected_;
-  Interest hurry_;                           ///< set while expected_ is not empty
-  std::optional<std::int64_t> hurry_at_us_;  ///< when hurry_ fires
-  std::vector<Ring*> touched_;               ///< to be signalled at the end of the pass
-  /// Rings that were detached in this pass. They are destroyed at its end, because a function that
-  /// uses one may still be running (J22, XSA-233, XSA-425).
+  Interest hurry_;  ///< armed while poll_queue_ is not empty
+  std::optional<std::int64_t> hurry_at_us_;  ///< when poll_timer_ fires
+  std::vector<Ring*> touched_;  ///< rings to signal at the end of the loop iteration
+  /// Rings detached during this loop iteration. They are destroyed at its end, because a function
+  /// further up the stack may still be using them (J22, XSA-233, XSA-425).
   std::vector<std::unique_ptr<Ring>> gone_;
   std::vector<Connection*> dirty_;  ///< reused by flush()
-  /// The latest failure of each ring. outage() checks whether it still applies.
+  /// The most recent failure of each ring. outage() checks whether it still applies.
   std::map<DomId, Outage> outages_;
   std::int64_t started_us_ = 0;  ///< wall clock
   DomId next_scan_ = 0;

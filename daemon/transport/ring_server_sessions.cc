@@ -1,4 +1,4 @@
-// The sessions of rings: those of an earlier process go on.
+// The part of RingServer that creates ring sessions and resumes those of the previous process.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -13,7 +13,7 @@ namespace vxs::daemon {
 
 namespace {
 
-/// The watch events among the messages in `frames`.
+/// Returns the watch events contained in `frames`.
 std::string events_in(std::string_view frames) {
   std::string events;
   while (true) {
@@ -29,7 +29,8 @@ std::string events_in(std::string_view frames) {
 }  // namespace
 
 SessionSlot* RingServer::add_slot(const Connection& connection, Seq begun) {
-  // was_replaced() expects the slot's features in the page, so open_session() sets them.
+  // Leave the features at 0 until open_session(), because was_replaced() assumes that the features
+  // in the slot have also been written to the page.
   Connection::Peer peer = connection.peer();
   peer.features = 0;
   SessionSlot* const slot = recovered_->sessions.add_ring(
@@ -47,7 +48,7 @@ std::optional<RingServer::WaitingSession> RingServer::take_session(Connection& c
   const bool reset = begin == Begin::kFresh || begun > (inherited ? slot->ring_begun() : 0);
   if (inherited) {
     const auto done = recovered_->report.carried_out.find(connection.id());
-    // No number is given to two requests: whoever dies next is asked which one was carried out.
+    // Never reuse an ordinal: after a crash, it identifies the request that was executed.
     const bool more = reset && done != recovered_->report.carried_out.end();
     const std::uint64_t handled = slot->progress().handled;
     connection.ordinal = more ? std::max(handled, done->second.ordinal) : handled;
@@ -91,7 +92,8 @@ std::optional<bool> RingServer::open_session(Ring& ring, Begin begin) {
     ring.session->slot().finish_send(0);
     connection.outbox.clear();
   } else {
-    // If an index has moved since the session was saved, the ring continued without it.
+    // If an index has moved since the session was saved, the ring was used without it and it is
+    // stale.
     const SessionSlot& saved = ring.session->slot();
     const bool stale =
         opened->saved && (saved.req_cons() != ring.page().load(protocol::kRingReqCons) ||
@@ -151,8 +153,8 @@ void RingServer::resume(Ring& ring) {
 
 void RingServer::resume_session(Connection& connection, Session& session) {
   if (session.slot().ring_begun() > recovered_->report.last_seq) {
-    // It did begin anew, and the record of that was not safe and is lost. What the slot has came
-    // afterwards.
+    // The ring was reset, but the journal record of the reset was not durable and has been lost.
+    // The contents of the slot date from after the reset.
     if (connection.is_frozen()) connection.reopen();
     server_->record_fact(store::ConnectionReset{.connection = connection.id(), .frozen = false});
     session.slot().set_ring_begun(server_->journal().last_seq());

@@ -17,7 +17,7 @@ namespace {
 using store::append_varint;
 using store::EntryReader;
 
-/// A slot in numbers and bytes. Positions begin anew: only distances count.
+/// The serialisable state of a slot. Absolute stream positions are not saved; they restart from 0.
 struct SavedRing {
   ConnectionId connection = 0;
   std::uint64_t domid = 0;
@@ -28,12 +28,12 @@ struct SavedRing {
   std::uint64_t credits_back = 0;
   std::uint64_t req_cons = 0;
   std::uint64_t rsp_prod = 0;
-  std::uint64_t sent = 0;  ///< of the output
+  std::uint64_t sent = 0;  ///< bytes of `output` that were already sent
   std::string_view input{};
   std::string_view output{};
   std::string_view log{};
 
-  /// In their order in an entry; the three streams follow.
+  /// Returns the numeric fields in serialisation order. The three streams follow them.
   template <typename Self>
   [[nodiscard]] static auto numbers(Self& self) noexcept {
     return std::array{&self.connection, &self.domid,   &self.features,     &self.begun,
@@ -55,14 +55,14 @@ SavedRing look_at(const SessionSlot& slot) {
                  .rsp_prod = slot.rsp_prod(),
                  .input = slot.input(progress.in_begin),
                  .log = slot.log().view(progress.log_begin, progress.log_end)};
-  if (slot.sent() != progress.out_end) {  // else nobody needs it any more
+  if (slot.sent() != progress.out_end) {  // fully sent output need not be saved
     ring.sent = slot.sent() - progress.out_begin;
     ring.output = slot.output().view(progress.out_begin, progress.out_end);
   }
   return ring;
 }
 
-/// No entry is longer.
+/// Returns an upper bound on the encoded size of `ring`.
 std::size_t room_for(const SavedRing& ring) {
   constexpr std::size_t kNumber = 10;
   return (SavedRing::numbers(ring).size() + 3) * kNumber + ring.input.size() + ring.output.size() +
@@ -88,7 +88,7 @@ bool decode(EntryReader& in, SavedRing& ring) {
          ring.rsp_prod <= kWord;
 }
 
-/// False: more than a slot holds, or no memory.
+/// Returns false if the data exceeds the capacity of a slot, or if out of memory.
 bool fill(SessionSlot& slot, const SavedRing& ring) {
   if (!ring.input.empty()) {
     const std::span<char> room = slot.input_room(ring.input.size());
@@ -110,7 +110,7 @@ bool fill(SessionSlot& slot, const SavedRing& ring) {
   return true;
 }
 
-/// Returns the output of `ring` without the events that have not begun to be sent.
+/// Returns the output of `ring` without the watch events that are entirely unsent.
 std::string without_events(const SavedRing& ring) {
   std::string kept;
   for (std::size_t at = 0; at < ring.output.size();) {
@@ -136,15 +136,15 @@ SavedRings save_rings(const SessionArea& area, std::size_t most) {
   for (const SessionSlot* slot : area.open_slots()) {
     if (slot->kind() == SessionKind::kRing) rings.push_back(look_at(*slot));
   }
-  // dom0 first, so that guests cannot displace its unread events.
+  // Sort dom0 first, so that guests cannot displace its unread events.
   const auto order = [](const SavedRing& ring) {
     return std::pair(ring.domid != 0, room_for(ring));
   };
   std::ranges::sort(rings, {}, order);
   SavedRings saved{.bytes = {}, .left_out = rings.size()};
-  std::size_t room = 10;  // the tag
+  std::size_t room = 10;  // space for the hash seed
 
-  // A ring that is left out may be cut in the middle of a message, so drop events first.
+  // Drop events before omitting rings, because an omitted ring may be cut off in mid-message.
   std::size_t needed = room;
   for (const SavedRing& ring : rings) needed += room_for(ring);
   std::deque<std::string> outputs;
@@ -199,7 +199,7 @@ std::optional<std::size_t> restore_rings(std::string_view bytes, SessionArea& ar
       area.close_slot(**slot);
     }
   }
-  area.set_tag(tag);  // the key of the hashes in the logs
+  area.set_tag(tag);  // keys the hashes in the transaction logs
   return count;
 }
 

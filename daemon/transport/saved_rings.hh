@@ -1,6 +1,6 @@
-// The slots of rings as bytes: what an orderly end leaves in its checkpoint (docs/journal.md,
-// section 15). The supervisor ends with the daemon then, and the session area with it; sockets end
-// too, but guests stay.
+// Serialisation of ring slots for the checkpoint written at a clean shutdown (docs/journal.md,
+// section 15). The supervisor exits with the daemon in that case, so the session area and all
+// socket connections are lost, but guests keep running.
 #pragma once
 
 #include <cstddef>
@@ -14,17 +14,19 @@ namespace vxs::daemon {
 
 struct SavedRings {
   std::string bytes;
-  /// Rings that did not fit: the guests' largest ones, so that no guest can displace another or
-  /// dom0.
+  /// Number of rings omitted because they did not fit. The largest guest rings are omitted first,
+  /// so that a guest cannot displace dom0 or another guest.
   std::size_t left_out = 0;
-  /// Guests' rings that were saved without their unread events, largest first, to make room.
+  /// Number of guest rings saved without their unread events to make space, largest first.
   std::size_t lost_events = 0;
 };
-/// Returns the published part of each ring's slot, in at most `most` bytes. Rings must be at rest.
+/// Serialises the published state of every ring slot into at most `max_bytes` bytes. The rings must
+/// be quiescent.
 [[nodiscard]] SavedRings save_rings(const SessionArea& area, std::size_t most);
 
-/// Opens slots with the same contents in an area that has none; how many. Nothing: `bytes` are no
-/// such thing, and the area has no slots. Where it has no room for all, the rest has none.
+/// Recreates the saved slots in `area`, which must be empty, and returns how many were restored.
+/// Rings for which the area has no capacity are skipped. If `bytes` is malformed, returns nullopt
+/// and leaves the area empty.
 [[nodiscard]] std::optional<std::size_t> restore_rings(std::string_view bytes, SessionArea& area);
 
 }  // namespace vxs::daemon

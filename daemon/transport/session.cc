@@ -9,7 +9,7 @@
 namespace vxs::daemon {
 namespace {
 
-/// True while the last request has no reply in the outbox yet.
+/// Returns true until the reply to the last request has been added to the outbox.
 bool waits(const Connection& connection) noexcept {
   return connection.waits_for() != Connection::Wait::kNothing;
 }
@@ -56,7 +56,7 @@ bool Session::has_request() const noexcept {
   return has_input() && next_frame().status != protocol::DecodeStatus::kNeedMore;
 }
 
-// A reply that is safe itself may still be queued behind an event that is not.
+// A reply whose own record is durable may still be queued behind an event whose record is not.
 bool Session::is_answered() const noexcept {
   if (settled_) return true;
   return !connection_->pending && !held_ && connection_->outbox.response_sendable();
@@ -84,9 +84,9 @@ bool Session::prepare(Server& server, const protocol::DecodeResult& frame) {
 
 void Session::handle(Server& server, const protocol::DecodeResult& frame) {
   Connection& connection = *connection_;
-  // The journal may have released the previous reply in this pass. Publish that request as answered
-  // first. Otherwise its reply could leave while the slot counts it as unhandled, and after a kill
-  // it would be answered twice.
+  // The journal may have released the previous reply in this loop iteration, so first publish that
+  // request as handled. Otherwise its reply could be sent while the slot still lists the request as
+  // unhandled, and the client would receive a second reply after a crash.
   if (!settled_) publish(server);
   const std::uint64_t ordinal = connection.ordinal + 1;
   settled_ = false;
@@ -121,7 +121,7 @@ void Session::answer_carried_out(Server& server,
 
 void Session::publish(Server& server) {
   Connection& connection = *connection_;
-  // The usual case on the way to send(): handle() has published everything.
+  // Fast path, usual before send(): handle() has already published everything.
   if (settled_ && slot_.output().published_end() == connection.outbox.may_leave()) return;
   if (connection.outbox.has_deferred_reply() && !connection.pending) {
     connection.outbox.retry_reply();

@@ -1,9 +1,9 @@
-// Carries out the requests of one connection, and notes in its slot of the session area how far
-// they are, so that the next process can continue. SocketServer and RingServer both use it.
+// Executes the requests of one connection and records their progress in the connection's slot of
+// the session area, so that the next process can resume. Used by both SocketServer and RingServer.
 //
-// One store marks a request as handled and its reply as ready to leave. So after a kill there are
-// three cases: the request was not begun; it was answered; or its record is in the journal, and
-// then the next process answers it without carrying it out again.
+// A single store marks a request as handled and its reply as sendable. After a crash, a request is
+// therefore in one of three states: not started; replied to; or recorded in the journal, in which
+// case the next process replies without executing it again.
 #pragma once
 
 #include <cstdint>
@@ -17,67 +17,70 @@
 
 namespace vxs::daemon {
 
-/// Main thread. Destroying it changes nothing in the slot.
+/// Destroying a Session does not modify its slot. Main thread only.
 class Session {
  public:
-  /// Both must outlive this object. The slot may be closed earlier, after detach().
+  /// Both arguments must outlive this object, except that the slot may be closed after detach().
   Session(Sessions& sessions, SessionSlot& slot);
 
   [[nodiscard]] SessionSlot& slot() noexcept { return slot_; }
   [[nodiscard]] const SessionSlot& slot() const noexcept { return slot_; }
-  /// What the slot knows of the session, for Server::resume_session().
+  /// Returns the session state stored in the slot, for Server::resume_session().
   [[nodiscard]] Server::KeptSession kept() noexcept;
 
-  /// From now on the connection keeps its output and the log of its transactions in the slot. What
-  /// an earlier process left there stays.
+  /// Makes the connection store its output and transaction log in the slot. Existing contents from
+  /// a previous process are preserved.
   void attach(Connection& connection, std::int64_t now_us);
-  /// Drops the connection's output. Afterwards the slot may be closed.
+  /// Discards the connection's output. The slot may be closed afterwards.
   void detach();
   [[nodiscard]] bool attached() const noexcept { return connection_ != nullptr; }
 
-  /// Whether there are bytes behind the last request that was begun.
+  /// Returns whether there is input after the most recently started request.
   [[nodiscard]] bool has_input() const noexcept;
-  /// Decodes the first frame of that input. Its payload is valid until the slot receives more.
+  /// Decodes the first frame of that input. The payload is valid until the slot receives more
+  /// input.
   [[nodiscard]] protocol::DecodeResult next_frame() const noexcept;
-  /// Whether next_frame() needs no more bytes: it is a whole request, or one that is too long.
+  /// Returns whether next_frame() yields a complete request or an oversized one.
   [[nodiscard]] bool has_request() const noexcept;
-  /// Whether the last request's reply may leave. The next one waits for that.
+  /// Returns whether the reply to the last request may be sent. The next request must wait until
+  /// then.
   [[nodiscard]] bool is_answered() const noexcept;
-  /// If a part of a message was sent: how many bytes of it are left. Else 0.
+  /// Returns the number of unsent bytes of a partly sent message, or 0 at a message boundary.
   [[nodiscard]] std::size_t half_sent() const noexcept;
 
-  /// Call it before handle() for each request of a guest. False: the request needs more
-  /// preparation, so call it again in the next pass (Server::prepare()).
+  /// Call before handle() for each guest request. Returns false if the request needs more
+  /// preparation (see Server::prepare()); call it again in the next loop iteration.
   [[nodiscard]] bool prepare(Server& server, const protocol::DecodeResult& frame);
-  /// Carries out the request of next_frame() and publishes the result. Refuses the request if
-  /// earlier daemons died of it. A request can end its own connection: check attached() afterwards.
+  /// Executes the request returned by next_frame() and publishes the result. A poison request is
+  /// rejected instead. A request can close its own connection, so check attached() afterwards.
   void handle(Server& server, const protocol::DecodeResult& frame);
-  /// Call it after Server::resume_session(). If the last process carried out a request and died
-  /// before it answered, `done` has that request, and it is answered now.
+  /// Replies to a request that the previous process executed but did not reply to before it
+  /// crashed, if `executed` lists one for this connection. Call it after Server::resume_session().
   void answer_carried_out(Server& server, const std::map<ConnectionId, store::CarriedOut>& done);
-  /// Notes in the slot which requests are answered and which output may leave. Only what was
-  /// published is sent, and only that outlives the process.
+  /// Records in the slot which requests have been replied to and which output may be sent. Only
+  /// published output is sent and survives a restart.
   void publish(Server& server);
-  /// Sends what was published. Returns how many bytes were sent. Errors: as SessionSlot::send().
+  /// Sends the published output and returns the number of bytes sent. Fails like
+  /// SessionSlot::send().
   [[nodiscard]] tl::expected<std::size_t, int> send(int fd);
-  /// Counts what was published as sent, because the client has closed its end.
+  /// Marks the published output as sent. Used when the client has closed its end.
   void discard_output();
-  /// Call it after sending: frees the memory of a large output when all of it was sent.
+  /// Call after sending. Frees the memory of a large output once all of it has been sent.
   void output_sent() noexcept;
-  /// Begins a new session in the same slot: drops the rest of the input, and publishes. Unless the
-  /// session is new, call Server::freeze() or reset_ring() first.
+  /// Starts a new session in the same slot: discards the remaining input and publishes. Unless the
+  /// session is new, call Server::freeze() or Server::reset_ring() first.
   void begin_anew(Server& server);
 
  private:
   SessionArea& area_;
   SessionSlot& slot_;
   const bool outlives_process_;
-  const std::uint64_t poison_;  ///< number of the request that killed earlier daemons; 0: none
+  const std::uint64_t poison_;  ///< ordinal of the poison request, or 0
   TransactionLog log_;
   Connection* connection_ = nullptr;
-  std::uint64_t begun_;   ///< where the input of the last request ends
-  bool held_ = false;     ///< it has no reply yet (Connection::Wait)
-  bool settled_ = false;  ///< it was published as answered
+  std::uint64_t begun_;  ///< input position of the next request
+  bool held_ = false;  ///< the last request has no reply yet (Connection::Wait)
+  bool settled_ = false;  ///< the last request has been published as handled
 };
 
 }  // namespace vxs::daemon

@@ -17,11 +17,12 @@
 namespace vxs::daemon {
 namespace {
 
-/// Died while this request was carried out, twice in a row: it is not tried a third time.
+/// A request that was executing during this many consecutive crashes is not retried.
 constexpr unsigned kPoisonCrashes = 2;
-/// The same by SIGKILL: the OOM killer may mean the request, but anybody else may have sent it.
+/// The threshold after SIGKILL. It is higher because the signal may come from the OOM killer in
+/// response to the request, but may equally be unrelated.
 constexpr unsigned kPoisonKills = 4;
-/// Slots of an area: as many as there is address space for, which TSan needs for itself.
+/// Preferred number of slots. It is lower under TSan, which needs much of the address space.
 #if defined(VXS_TSAN)
 constexpr std::uint32_t kSlots = 256;
 #else

@@ -1,12 +1,14 @@
-// The sessions of all connections: a slot each in the session area. Where a supervisor keeps the
-// area and the sockets' descriptors, connections outlive the process. Else both are private to the
-// process and end with it, so that nothing is noted for a successor: neither how many bytes the
-// kernel moved, nor a client's transactions.
+// Manages the sessions of all connections, each of which has a slot in the session area.
 //
-// The order in which a connection ends: shutdown(), its slot, its descriptor at the supervisor,
-// close(). So a descriptor without a slot is a new client or one that ends, and a slot without a
-// descriptor cannot be but after a loss of the supervisor's. Slots may be lost too (damage, another
-// layout): then the socket itself tells a new client from one in the middle of its stream.
+// If a supervisor holds the area and the socket descriptors, connections survive a daemon restart.
+// Otherwise both are private to the process, and neither the kernel's byte counts nor the
+// transactions of socket clients are recorded for a successor.
+//
+// A connection is closed in this order: shutdown(), free the slot, release the supervisor's
+// descriptor, close(). A descriptor without a slot therefore belongs to a new or a closing client,
+// and a slot without a descriptor occurs only if the supervisor lost the descriptor. Slots can also
+// be lost, through corruption or a layout change. The socket's peek offset then distinguishes a new
+// client from one that is in mid-stream.
 #pragma once
 
 #include <cstdint>
@@ -29,112 +31,119 @@
 
 namespace vxs::daemon {
 
-/// The area's name at the supervisor. Daemons of earlier versions look for it, too.
+/// The name under which the supervisor holds the session area.
 inline constexpr const char* kSessionAreaName = "wire-area";
 
-/// One thread.
+/// Owns the session area. Not thread-safe.
 class Sessions {
  public:
-  /// Takes up what the supervisor kept for us (`inheritance`: the area and the clients; the rest
-  /// stays there), or begins an area; keep_area() follows. Errors: a sentence for the operator.
-  /// `supervisor` outlives this object; nullptr: the sessions are private. `adopt_only`: no new
-  /// area is begun, and one that is not whole is an error; nothing that the supervisor keeps
-  /// changes.
+  /// Adopts the session area and client sockets in `inherited_state`, leaving its other descriptors
+  /// in place, or creates a new area. Call store_area() afterwards. The error is a message for the
+  /// administrator.
+  ///
+  /// `supervisor` must outlive this object; if it is nullptr, the sessions are private. With
+  /// `adopt_only`, a missing or corrupt area is an error, and the descriptors held by the
+  /// supervisor are left unchanged.
   [[nodiscard]] static tl::expected<std::unique_ptr<Sessions>, std::string> open(
       supervisor::Client* supervisor, supervisor::Inheritance& inheritance,
       bool adopt_only = false);
-  /// Whether a supervisor keeps the sessions, and accepts clients.
+  /// Returns whether a supervisor preserves the sessions. If so, it also accepts new clients.
   [[nodiscard]] bool outlive_process() const noexcept { return supervisor_ != nullptr; }
 
-  /// An area for as many connections as there is address space for, with a tag of its own. Errors:
-  /// as open().
+  /// Creates an area with a random hash seed and as many slots as the address space allows. The
+  /// error is a message for the administrator.
   [[nodiscard]] static tl::expected<std::unique_ptr<SessionArea>, std::string> begin_area(
       bool is_private = false);
 
-  /// Call it once, after recovery and before this start is recorded. Fills a new area with the
-  /// rings that the previous daemon saved at Seq `seq` (RecoveryReport::rings). Only then does the
-  /// supervisor keep the area, so that the next process finds all rings, or no area and the same
-  /// saved rings. Returns how many rings; nothing if `saved` cannot be read.
+  /// If the area is new, fills it with the rings that the previous daemon saved at sequence number
+  /// `seq` (RecoveryReport::rings) and only then passes it to the supervisor. The next process thus
+  /// finds either an area with all rings, or no area and the same saved rings. Returns the number
+  /// of rings restored, or nullopt if `saved` is malformed. Call it once, after recovery and before
+  /// this start is recorded in the journal.
   std::optional<std::size_t> keep_area(std::string_view saved, Seq seq);
-  /// True if the waiting rings were restored by keep_area().
+  /// Returns whether the unclaimed ring slots were restored from a checkpoint by store_area().
   [[nodiscard]] bool were_saved() const noexcept { return were_saved_; }
-  /// The reverse of keep_area(): saves all rings for the last checkpoint.
+  /// Serialises all rings for the final checkpoint. store_area() restores them.
   [[nodiscard]] SavedRings save(std::size_t most) const { return save_rings(*area_, most); }
 
-  /// The sessions of `area`, without a supervisor.
+  /// Wraps an existing area, without a supervisor.
   [[nodiscard]] static std::unique_ptr<Sessions> over(std::unique_ptr<SessionArea> area);
 
-  /// Ends what was kept: sessions are private from now on.
+  /// Closes all inherited clients and makes the supervisor release them and the area. Used when
+  /// connections are no longer to be preserved.
   static void forget_all(supervisor::Client& supervisor, supervisor::Inheritance& inheritance);
 
-  /// The state the slots belong to is lost: no connection can go on as if nothing had happened.
-  /// Ends all survivors; returns how many.
+  /// Closes all restored socket clients and returns their number. Used when the store state that
+  /// their slots refer to has been lost, so that they cannot resume transparently.
   std::size_t forget_all();
 
-  /// A client that was connected when the last process died.
+  /// A client that was connected when the previous process exited.
   struct Survivor {
     SessionSlot* slot;
     process::Descriptor fd;
   };
-  /// Returns the clients that go on; call it once. Closes each slot whose descriptor is gone.
+  /// Returns the clients to resume, and closes any socket slot whose descriptor is missing. Call it
+  /// once.
   [[nodiscard]] std::vector<Survivor> take_survivors();
-  /// Call it once, after take_survivors(). Returns, by number, the descriptors that no process
-  /// received from. Closes the others whose slots are lost, because their position within a request
-  /// or reply is unknown.
+  /// Returns the inherited sockets that no process has received from yet, keyed by client number.
+  /// Closes the other sockets that have no slot, because their offset within a request or reply is
+  /// unknown. Call it once, after take_restored_clients().
   [[nodiscard]] std::map<std::uint64_t, process::Descriptor> take_newcomers();
 
-  /// How many clients there can be. Some slots are left for guests.
+  /// Maximum number of socket clients. The remaining slots are reserved for guests.
   [[nodiscard]] std::uint32_t room() const noexcept { return area_->slot_count() / 4 * 3; }
-  /// Whether there is a slot for one more client. The last two are left for the rings of the store
-  /// domain and the control domain, which may be attached late.
+  /// Returns whether a slot is free for another socket client. The last two are reserved for the
+  /// rings of the store domain and the control domain, which may be attached late.
   [[nodiscard]] bool has_room() const noexcept {
     return area_->open_count() + 2 < area_->slot_count();
   }
-  /// A slot for a new client, whose descriptor's name is client-<number>. nullptr if there is none.
+  /// Allocates a slot for a new client whose descriptor is named "client-<number>". Returns nullptr
+  /// if out of slots or memory.
   [[nodiscard]] SessionSlot* add(const Connection::Peer& peer, std::uint64_t number);
-  /// The end of a client: forgets slot and kept descriptor, and closes.
+  /// Closes a client's socket, frees its slot and releases the supervisor's descriptor.
   void end(SessionSlot& slot, process::Descriptor fd);
-  /// A client that never got a slot.
+  /// Closes a client that has no slot and releases the supervisor's descriptor.
   void refuse(std::uint64_t number, process::Descriptor fd);
 
   // --- rings -------------------------------------------------------------------
-  // A ring has no descriptor: its slot is matched by the number of its connection, which its
-  // domain's record has. Those of the last process wait here until they are taken or forgotten.
+  // A ring has no descriptor. Its slot is identified by the connection ID stored in the domain's
+  // record. Slots from the previous process remain unclaimed until take_ring() or
+  // close_unclaimed_rings().
 
-  /// Whether the ring of `domid` has a waiting slot or can get a new one. `host_ring`: see
-  /// SessionArea::NewSlot.
+  /// Returns whether the ring of `domid` has an unclaimed slot or can get a new one. For
+  /// `host_ring`, see SessionArea::NewSlot.
   [[nodiscard]] bool has_room_for(DomId domid, bool host_ring) const {
     return area_->has_room(!host_ring) || rings_.contains(domid);
   }
-  /// Whether the previous daemon saved the ring of `domid` at a graceful stop, and offered it
-  /// `feature`.
+  /// Returns whether the previous daemon saved the ring of `domid` at a clean shutdown and had
+  /// offered `feature` on it.
   [[nodiscard]] bool saved_with(DomId domid, std::uint32_t feature) const {
     const auto found = rings_.find(domid);
     return were_saved_ && found != rings_.end() && (found->second->peer().features & feature) != 0;
   }
-  /// The slot that waits for this connection of `domid`, once. nullptr: none.
+  /// Claims the slot of this connection of `domid`. Returns nullptr if there is no unclaimed slot.
   [[nodiscard]] SessionSlot* take_ring(ConnectionId connection, DomId domid);
-  /// One for a ring that has none. nullptr: there is no room.
+  /// Allocates a slot for a ring. Returns nullptr if out of slots or memory.
   [[nodiscard]] SessionSlot* add_ring(const Connection::Peer& peer, Seq begun,
                                       bool host_ring = false);
   void end_ring(SessionSlot& slot) { area_->close_slot(slot); }
-  /// Forgets those that wait, but for those that `stays` says.
+  /// Closes all unclaimed ring slots except those for which `keep` returns true.
   void forget_rings(const std::function<bool(const SessionSlot&)>& stays = {});
 
-  /// The key of the hashes in the transactions' logs.
+  /// The key for the hashes in the transaction logs.
   [[nodiscard]] transactions::HashKey hash_key() const noexcept {
     return {.low = area_->tag(), .high = ~area_->tag()};
   }
-  /// Every event of records up to `seq` is published.
+  /// Records that the watch events of all records up to `seq` have been published.
   void published(Seq seq) { area_->set_published_seq(seq); }
   [[nodiscard]] Seq published_seq() const noexcept { return area_->published_seq(); }
 
   [[nodiscard]] SessionArea& area() noexcept { return *area_; }
-  /// The ordinal of the slot's request that is poison, 0 if none is: it was being carried out in
-  /// two crashes in a row, or, where the last was a SIGKILL, in four.
+  /// Returns the ordinal of the slot's poison request, or 0. A request is poison if it was
+  /// executing during two consecutive crashes, or four if the last one was a SIGKILL.
   [[nodiscard]] std::uint64_t poison_in(const SessionSlot& slot) const noexcept;
 
-  /// All open slots, of sockets and of rings.
+  /// Returns all open slots, both of sockets and of rings.
   [[nodiscard]] std::vector<SessionSlot*> open_slots() const { return area_->open_slots(); }
   [[nodiscard]] std::uint64_t restarts() const noexcept { return area_->restarts(); }
   [[nodiscard]] std::size_t open_count() const noexcept { return area_->open_count(); }
@@ -145,12 +154,13 @@ class Sessions {
   void find_rings();
   void take_clients(supervisor::Inheritance& inheritance);
 
-  supervisor::Client* supervisor_;  ///< nullptr: the sessions are private
+  supervisor::Client* supervisor_;  ///< nullptr if the sessions are private
   std::unique_ptr<SessionArea> area_;
-  std::map<std::uint64_t, process::Descriptor> inherited_;  ///< clients, by number
-  std::multimap<DomId, SessionSlot*> rings_;                ///< slots that no ring has taken yet
+  std::map<std::uint64_t, process::Descriptor> inherited_;  ///< client sockets, by number
+  std::multimap<DomId, SessionSlot*> rings_;  ///< unclaimed ring slots
   bool were_saved_ = false;
-  unsigned poison_deaths_;  ///< so many make a request poison, after a death like the last one
+  /// consecutive crashes that make a request poison; depends on the last exit status
+  unsigned poison_deaths_;
 };
 
 }  // namespace vxs::daemon

@@ -16,15 +16,17 @@ namespace vxs::daemon {
 namespace {
 
 constexpr std::int64_t kAcceptPauseUs = 100'000;
-/// Requests per pass for all clients together that send many at once. Beyond it each gets one, so
-/// that a pass stays short for a client that sends one request at a time.
+/// Requests per loop iteration, shared by all pipelining clients. Once it is used up, each gets one
+/// request, which keeps iterations short for clients that send one request at a time.
 constexpr std::size_t kMaxBudget = 16;
-/// Connections of the backlog that are served in one pass. Each may cost a large reply and a system
-/// call. Other connections come first, because their requests are handled when they are read.
+/// Number of backlog connections served per loop iteration. Each may cost a large reply and a
+/// system call. Other connections take priority, because their requests are executed as soon as
+/// they are read.
 constexpr std::size_t kBacklogPerPass = 3;
+// Backlog length above which read polling is disabled for queued clients; see update_polling().
 constexpr std::size_t kToldInVain = 32;
 
-/// The kernel can neither take nor give now; nothing is lost.
+/// Returns whether a send or receive error is temporary, with no data lost.
 bool comes_later(int error) noexcept {
   return error == EAGAIN || error == ENOMEM || error == ENOBUFS;
 }
@@ -60,7 +62,7 @@ void SocketServer::listen_on(int fd) {
 }
 
 void SocketServer::accepted(std::uint64_t number, process::Descriptor fd) {
-  if (stopping_) return;  // it stays kept, and is a newcomer of the next process
+  if (stopping_) return;  // the supervisor retains the client for the next process
   add_client(std::move(fd), number);
 }
 
@@ -90,8 +92,8 @@ void SocketServer::accept_clients() {
   if (fd >= 0) return add_client(process::Descriptor(fd), 0);
   const int error = has_room ? errno : EUSERS;
   if (error == EINTR || error == ECONNABORTED || error == EAGAIN) return;
-  // Out of sessions, descriptors or memory: those that are connected go on, new ones wait in the
-  // queue.
+  // Out of slots, descriptors or memory. Existing clients are still served, and new ones wait in
+  // the listen queue.
   warn(Repeated::kNotAccepted,
        fmt::format("cannot accept a client ({}); {} are connected; trying again every {} ms",
                    std::strerror(error), clients_.size(), kAcceptPauseUs / 1000));
@@ -142,7 +144,7 @@ SocketServer::Client& SocketServer::insert(std::unique_ptr<Client> client) {
   return added;
 }
 
-// --- clients of the process before -----------------------------------------------
+// --- clients of the previous process ---------------------------------------------
 
 void SocketServer::resume(const store::RecoveryReport& report) {
   for (auto& survivor : sessions_.take_survivors()) resume(std::move(survivor), report);
@@ -178,7 +180,8 @@ void SocketServer::resume(Sessions::Survivor survivor, const store::RecoveryRepo
   session.publish(server_);
   VXS_CRASH_POINT("start-client-published");
   added.reading = false;
-  // The socket may be full, and output may be left from the last process: send when it is writable.
+  // The previous process may have left output, and the socket may be full. Send once it is
+  // writable.
   added.blocked = true;
   watch_descriptor(added);
   queue(added);
@@ -186,8 +189,8 @@ void SocketServer::resume(Sessions::Survivor survivor, const store::RecoveryRepo
 
 // --- input -------------------------------------------------------------------
 
-// Look up the command name at the first request, not at accept: reading /proc costs more than the
-// rest of a connection.
+// The command name is looked up on the first request rather than on accept, because reading /proc
+// costs more than all other work for a connection.
 void SocketServer::look_up(Client& client) {
   if (client.looked_up) return;
   client.looked_up = true;
@@ -225,8 +228,7 @@ void SocketServer::on_readable(Client& client) {
   end_turn(client);
 }
 
-/// Updates the client's interests, or closes it. For a client with new output flush() does this
-/// later in the pass.
+/// A client with new output is skipped here, because flush() handles it later in the iteration.
 void SocketServer::end_turn(Client& client) {
   if (client.connection->dirty) return;
   watch_descriptor(client);
@@ -241,7 +243,7 @@ void SocketServer::receive(Client& client) {
   } else if (count) {
     client.ended = true;
   } else if (const int error = count.error(); error != EINTR && error != ECONNRESET) {
-    // After ECONNRESET the end comes next (A12).
+    // ECONNRESET is followed by end of file on the next read (A12).
     client.broken = !comes_later(error);
   }
   client.pipelines = client.session.has_request();
@@ -255,7 +257,7 @@ void SocketServer::serve(Client& client, std::size_t budget) {
     const auto frame = session.next_frame();
     if (frame.status == protocol::DecodeStatus::kNeedMore) return;
     if (frame.status == protocol::DecodeStatus::kTooLong) {
-      client.broken = true;  // A7: no reply
+      client.broken = true;  // close without a reply (A7)
       return;
     }
     look_up(client);
@@ -266,7 +268,7 @@ void SocketServer::serve(Client& client, std::size_t budget) {
 
 void SocketServer::queue(Client& client) {
   if (client.queued || stopping_ || client.broken || !client.session.has_request()) return;
-  // flush() queues the client when its reply is released, send() when there is room again.
+  // flush() queues the client when its reply is released, and send() does when its output drains.
   if (!client.connection->ready() || !client.session.is_answered()) return;
   if (!has_room(client)) return;
   add_to_backlog(client);
@@ -280,7 +282,8 @@ void SocketServer::add_to_backlog(Client& client) {
 void SocketServer::serve_backlog() {
   if (backlog_.empty()) return;
   const std::size_t share = budget();
-  // Serve only a few, so that a client with one request at a time does not wait for all that flood.
+  // Serve only a few clients, so that one that sends a single request does not wait behind all
+  // flooding clients.
   for (std::size_t left = std::min(backlog_.size(), kBacklogPerPass); left > 0; --left) {
     Client& client = *backlog_.front();
     backlog_.pop_front();
@@ -328,8 +331,8 @@ void SocketServer::send(Client& client) {
 }
 
 void SocketServer::watch_descriptor(Client& client) {
-  // A queued client is served soon, so disabling its read interest is not worth a system call. That
-  // changes with a long backlog, because epoll would report all of it in each pass.
+  // A queued client will be served soon, so disabling read polling is not worth a system call. With
+  // a long backlog it is, because epoll would report every queued client in each iteration.
   const bool want_read =
       client.queued ? client.reading && backlog_.size() <= kToldInVain : may_read(client);
   if (want_read != client.reading) {
@@ -365,7 +368,8 @@ void SocketServer::granted() {
   }
 }
 
-/// Replies to requests before a broken one may still go out (A7 closes at once, and no later).
+/// Makes a single attempt to send the replies to the requests that preceded an invalid one. A7
+/// requires closing the connection immediately, so there is no retry.
 void SocketServer::send_last(Client& client) {
   client.session.publish(server_);
   const Outbox& outbox = client.connection->outbox;
@@ -388,10 +392,11 @@ void SocketServer::close(Client& client) {
   client.write.disable();
   const auto found = clients_.find(client.connection);
   VXS_CRASH_POINT("client-last-sent");
-  // Shut down before the watches are forgotten: after a kill the client would go on without them.
+  // Shut the socket down before removing the watches. Otherwise, after a crash in between, the
+  // client would stay connected without its watches.
   (void)::shutdown(client.fd.get(), SHUT_RDWR);
   server_.session_closed(*client.connection);
-  // Remove the connection before the slot, because its outbox and transaction log lie there.
+  // Remove the connection before freeing the slot, which holds its outbox and transaction log.
   server_.remove_connection(*client.connection);
   sessions_.end(client.session.slot(), std::move(client.fd));
   closed_.push_back(std::move(found->second));

@@ -1,10 +1,11 @@
-// Clients on the unix socket: accept, read, hand requests to the Server, write what their outboxes
-// hold, close. Their bytes lie in the session area (daemon/transport/sessions.hh). Where a
-// supervisor keeps that, it accepts the clients too; else this class does.
+// Serves clients on the Unix socket: accepts them, reads requests, passes these to the Server,
+// writes the output and closes connections. Input and output are buffered in the session area
+// (daemon/transport/sessions.hh). If a supervisor holds the area, it also accepts the clients;
+// otherwise this class does.
 //
-// Limits: a socket is not read while Connection::is_backed_up(). A connection is served a few
-// requests per pass, so that none starves the others. A new client waits while there is no room for
-// it.
+// Flow control: a socket is not read while Connection::is_backed_up() is true. Each connection gets
+// only a few requests per loop iteration, so that it cannot starve the others. New clients wait in
+// the listen queue while no slot is free.
 #pragma once
 
 #include <cstdint>
@@ -26,44 +27,44 @@
 
 namespace vxs::daemon {
 
-/// One thread, the loop's.
+/// Main thread only.
 class SocketServer {
  public:
-  /// All outlive this object; `listen_fd` is non-blocking. With a `grant` bytes leave only while it
-  /// holds.
+  /// All arguments must outlive this object, and `listen_fd` must be non-blocking. If `lease` is
+  /// given, output is sent only while the lease is valid.
   SocketServer(EventLoop& loop, Server& server, int listen_fd, Sessions& sessions,
                const Grant* grant = nullptr);
   ~SocketServer();
   SocketServer(const SocketServer&) = delete;
   SocketServer& operator=(const SocketServer&) = delete;
 
-  /// At start, once, with the state recovered: the clients of the process before go on.
+  /// Resumes the clients of the previous process. Call it once at start-up, after recovery.
   void resume(const store::RecoveryReport& report);
-  /// Begins to accept.
+  /// Starts accepting clients.
   void start();
-  /// Accepts on another socket from now on. After start().
+  /// Switches to a different listening socket. Call it only after start().
   void listen_on(int fd);
-  /// The supervisor accepted a client.
+  /// Adds a client that the supervisor has accepted.
   void accepted(std::uint64_t number, process::Descriptor fd);
-  /// No new clients and no new requests; what is queued may still be flushed.
+  /// Stops accepting clients and reading requests. Queued output can still be flushed.
   void stop_reading();
   [[nodiscard]] bool is_stopping() const noexcept { return stopping_; }
 
-  /// From now on whole requests that were read are handled however much their clients have unsent:
-  /// serve_backlog() gets to all of them.
+  /// Disables backpressure, so that serve_backlog() executes all complete requests that have
+  /// already been read, regardless of how much unsent output their clients have.
   void drain();
 
-  /// True if a connection waits in the backlog: the loop must not sleep.
+  /// Returns whether any connection is waiting for a turn, in which case the loop must not block.
   [[nodiscard]] bool has_backlog() const noexcept { return !backlog_.empty(); }
-  /// Gives a few connections their turn: a few requests each.
+  /// Gives a few connections a turn of a few requests each.
   void serve_backlog();
-  /// Sends what the outboxes of changed connections hold, and closes what is to be closed.
+  /// Sends the output of all connections marked dirty, and closes those that are finished.
   void flush();
-  /// The grant was renewed: sends in the next pass what was held back.
+  /// Call when the lease is renewed. Withheld output is sent in the next loop iteration.
   void granted();
 
  private:
-  /// Warnings that clients can cause again and again. The log gets one of a kind in ten seconds.
+  /// Warnings that clients can trigger repeatedly. Each kind is logged at most once in ten seconds.
   enum class Repeated : std::uint8_t { kNotAccepted, kNoRoom };
   void warn(Repeated kind, std::string_view sentence);
 
@@ -77,50 +78,51 @@ class SocketServer {
     Interest write;
     bool reading = true;
     bool writing = false;
-    /// The socket was full, so the loop waits until it is writable. Otherwise flush() just sends,
-    /// because asking the kernel for room would cost two more system calls for each reply.
+    /// The socket was full, so the loop waits for it to become writable. Otherwise flush() sends
+    /// directly, because polling first would cost two extra system calls per reply.
     bool blocked = false;
-    bool ended = false;   ///< the peer sends no more
-    bool broken = false;  ///< it sent nonsense, or cannot be read from any more
-    /// The client takes no more replies. Its remaining requests are still carried out (A12).
+    bool ended = false;  ///< the peer has closed its sending side
+    bool broken = false;  ///< protocol violation or read error
+    /// The client no longer accepts replies. Its remaining requests are still executed (A12).
     bool output_closed = false;
     bool queued = false;  ///< in backlog_
-    /// The client had requests left over after the last read. Its socket is then read only from the
-    /// backlog, so that a client with one request at a time does not wait for those that flood.
+    /// The client had unhandled requests after the last read. Its socket is then read only from the
+    /// backlog, so that clients that send one request at a time do not wait behind flooding ones.
     bool pipelines = false;
-    bool looked_up = false;  ///< its command name was looked up
+    bool looked_up = false;  ///< the command name has been looked up
   };
 
   void accept_clients();
-  /// `number`: the supervisor's, if it accepted the client.
+  /// `number` is the client number assigned by the supervisor, if the supervisor accepted the
+  /// client.
   void add_client(process::Descriptor fd, std::uint64_t number);
   Client& insert(std::unique_ptr<Client> client);
   void resume(Sessions::Survivor survivor, const store::RecoveryReport& report);
   void look_up(Client& client);
   void on_readable(Client& client);
   void receive(Client& client);
-  /// Handles whole frames, `budget` at most.
+  /// Executes up to `budget` complete requests.
   void serve(Client& client, std::size_t budget);
   void send(Client& client);
-  /// Asked last before bytes leave, when the requests that they answer were carried out.
+  /// Checks the lease. Must be called after executing requests and immediately before sending.
   [[nodiscard]] bool may_send();
   void watch_descriptor(Client& client);
   [[nodiscard]] bool may_read(const Client& client) const;
-  /// For the reply to one more request.
+  /// Returns whether the client's outbox can take the reply to another request.
   [[nodiscard]] bool has_room(const Client& client) const;
-  /// Gives it a turn if there is a request that can be served.
+  /// Adds the client to the backlog if it has a request that can be executed now.
   void queue(Client& client);
   void add_to_backlog(Client& client);
   void send_last(Client& client);
   [[nodiscard]] static bool is_done(const Client& client);
   void close(Client& client);
-  /// Waits for what the client does next, or closes.
+  /// Updates the events that the loop polls for on this client, or closes it if it is finished.
   void end_turn(Client& client);
   [[nodiscard]] std::size_t budget() const noexcept;
 
   EventLoop& loop_;
-  Server& server_;      ///< takes the requests
-  Delivery& delivery_;  ///< says who has output
+  Server& server_;  ///< executes the requests
+  Delivery& delivery_;  ///< tracks which connections have output
   int listen_fd_;
   Sessions& sessions_;
   const Grant* grant_;
@@ -129,12 +131,12 @@ class SocketServer {
   std::unordered_map<Connection*, std::unique_ptr<Client>> clients_;
   std::deque<Client*> backlog_;
   std::vector<Connection*> dirty_;  ///< reused by flush()
-  /// Closed in this pass; a callback of theirs may still be running.
+  /// Clients closed in this loop iteration. One of their callbacks may still be running.
   std::vector<std::unique_ptr<Client>> closed_;
-  std::size_t pass_left_;  ///< requests that may still be served in this pass
+  std::size_t pass_left_;  ///< requests left in this loop iteration
   bool stopping_ = false;
   bool draining_ = false;
-  bool holds_back_ = false;  ///< somebody's output, since the grant ran out
+  bool holds_back_ = false;  ///< some output was withheld because the lease expired
   logging::RateLimiter limiter_;
 };
 
