@@ -42,21 +42,22 @@ tl::expected<void, const char*> check_slot(const Control& control, std::uint32_t
                                            const Geometry& geometry) noexcept {
   const bool socket = state == static_cast<std::uint32_t>(SessionKind::kSocket);
   if (!socket && state != static_cast<std::uint32_t>(SessionKind::kRing))
-    return tl::make_unexpected("its state");
-  if (control.kind != state || control.domid > 0xFFFF) return tl::make_unexpected("who it is");
-  if (control.selector > 1) return tl::make_unexpected("its selector");
+    return tl::make_unexpected("invalid slot state");
+  if (control.kind != state || control.domid > 0xFFFF)
+    return tl::make_unexpected("invalid client identity");
+  if (control.selector > 1) return tl::make_unexpected("invalid selector");
   const Set& set = session_layout::published(control);
-  if (!sane_input(control, set)) return tl::make_unexpected("its input");
+  if (!sane_input(control, set)) return tl::make_unexpected("invalid input positions");
   const std::uint64_t left =
       socket && control.send_at == control.out_sent ? control.send.msg_len : std::uint64_t{0};
   if (control.out_sent > kMaxPosition ||
       !sane_stream(set.out_begin, control.out_sent, set.out_end, set.out_origin,
                    geometry.output_limit) ||
       left > set.out_end - control.out_sent) {
-    return tl::make_unexpected("its output");
+    return tl::make_unexpected("invalid output positions");
   }
   if (!sane_stream(set.log_begin, set.log_begin, set.log_end, set.log_origin, geometry.log_limit)) {
-    return tl::make_unexpected("its transactions");
+    return tl::make_unexpected("invalid transaction log positions");
   }
   return {};
 }
@@ -65,19 +66,19 @@ tl::expected<void, const char*> check_header(const Header& header, std::uint64_t
   if (header.magic != session_layout::kMagic) return tl::make_unexpected("not a session area");
   if (header.version < session_layout::kOldestVersion ||
       header.version > session_layout::kVersion || header.control_size != sizeof(Control)) {
-    return tl::make_unexpected("of another layout");
+    return tl::make_unexpected("unsupported layout version");
   }
   if (header.checksum != session_layout::checksum(header) || header.slots == 0 ||
       header.slots > session_layout::kMaxSlots) {
-    return tl::make_unexpected("damaged header");
+    return tl::make_unexpected("corrupt header");
   }
   for (const std::uint64_t limit : {header.output_limit, header.log_limit}) {
     if (limit < session_layout::kMinLimit || limit > session_layout::kMaxLimit)
-      return tl::make_unexpected("damaged header");
+      return tl::make_unexpected("corrupt header");
   }
   const Geometry geometry{
       .slots = header.slots, .output_limit = header.output_limit, .log_limit = header.log_limit};
-  if (geometry.size() != size) return tl::make_unexpected("of another size");
+  if (geometry.size() != size) return tl::make_unexpected("size does not match the header");
   return {};
 }
 
@@ -89,7 +90,7 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::adopt(proce
   const auto sane = file->size() < sizeof(Header)
                         ? tl::make_unexpected("not a session area")
                         : check_header(*reinterpret_cast<const Header*>(file->at(0)), file->size());
-  if (!sane) return tl::make_unexpected(fmt::format("session area: {}", sane.error()));
+  if (!sane) return tl::make_unexpected(fmt::format("invalid session area: {}", sane.error()));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
   area->file_.leave_out_of_dumps(area->geometry().data(0));
   area->slots_.resize(area->header().slots);
@@ -109,14 +110,14 @@ void SessionArea::adopt_slots() {
     const auto& control = *reinterpret_cast<const Control*>(file_.at(where.block(index)));
     auto sane = check_slot(control, state, where);
     if (sane && !seen.insert(control.connection).second)
-      sane = tl::make_unexpected("its connection's id");
+      sane = tl::make_unexpected("duplicate connection ID");
     if (sane) {
       slot(index).take_up();
       ++open_;
       if (slot(index).kind() == SessionKind::kRing) ++rings_;
     } else {
-      damage_.push_back(fmt::format("slot {} (connection {}, descriptor client-{}): {} is damaged",
-                                    index, control.connection, control.descriptor, sane.error()));
+      damage_.push_back(fmt::format("slot {} (connection {}, descriptor client-{}): {}", index,
+                                    control.connection, control.descriptor, sane.error()));
       session_layout::store_word(states()[index], kFree);
     }
   }

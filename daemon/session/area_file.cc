@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstring>
 #include <utility>
+#include "store/byte_size.hh"
 
 #ifndef MFD_NOEXEC_SEAL
 #define MFD_NOEXEC_SEAL 0x0008U  // Linux 6.3 and later warn if no exec flag is given.
@@ -22,8 +23,8 @@ constexpr int kSeals = F_SEAL_SHRINK | F_SEAL_GROW;
 
 tl::unexpected<std::string> failed(const char* what, std::uint64_t size) {
   const int code = errno;
-  return tl::make_unexpected(
-      fmt::format("session area of {} MiB: {}: {}", size >> 20, what, std::strerror(code)));
+  return tl::make_unexpected(fmt::format("cannot set up the session area ({}): {} failed: {}",
+                                         store::format_size(size), what, std::strerror(code)));
 }
 
 }  // namespace
@@ -34,14 +35,14 @@ tl::expected<AreaFile, std::string> AreaFile::create(std::uint64_t size) {
   if (!fd && errno == EINVAL) fd.reset(::memfd_create("vxenstored-wire-area", kFlags));
   if (!fd) return failed("memfd_create", size);
   if (::ftruncate(fd.get(), static_cast<off_t>(size)) != 0) return failed("ftruncate", size);
-  if (::fcntl(fd.get(), F_ADD_SEALS, kSeals | F_SEAL_SEAL) != 0) return failed("seal", size);
+  if (::fcntl(fd.get(), F_ADD_SEALS, kSeals | F_SEAL_SEAL) != 0) return failed("F_ADD_SEALS", size);
   return map(std::move(fd), size);
 }
 
 tl::expected<AreaFile, std::string> AreaFile::adopt(process::Descriptor fd) {
   const int seals = ::fcntl(fd.get(), F_GET_SEALS);
   if (seals < 0 || (seals & kSeals) != kSeals) {
-    return tl::make_unexpected(std::string("session area: not a sealed memfd"));
+    return tl::make_unexpected(std::string("invalid session area: not a sealed memfd"));
   }
   struct stat status {};
   if (::fstat(fd.get(), &status) != 0) return failed("fstat", 0);

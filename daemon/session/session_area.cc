@@ -63,7 +63,8 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::create(
   auto file = AreaFile::create(geometry.size());
   if (!file) return tl::make_unexpected(std::move(file).error());
   if (!file->reserve(0, geometry.block(0))) {
-    return tl::make_unexpected(std::string("session area: no memory for its header"));
+    return tl::make_unexpected(
+        std::string("cannot allocate the session area header: out of memory"));
   }
   file->leave_out_of_dumps(geometry.data(0));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));

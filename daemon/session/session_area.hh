@@ -32,7 +32,7 @@ class SessionArea {
   struct Options {
     std::uint32_t slots = 8192;                     ///< at most 2^20 - 1
     std::uint64_t output_limit = 32 * 1024 * 1024;  ///< maximum output per connection, in bytes
-    std::uint64_t log_limit = 8 * 1024 * 1024;  ///< maximum transaction log size, in bytes
+    std::uint64_t log_limit = 8 * 1024 * 1024;      ///< maximum transaction log size, in bytes
     /// True if no other process will adopt the area. Socket I/O then uses cheaper system calls and
     /// skips the byte accounting that a successor would need.
     bool is_private = false;
@@ -63,7 +63,7 @@ class SessionArea {
     SessionKind kind = SessionKind::kSocket;
     std::uint64_t descriptor = 0;
     SessionPeer peer;
-    Seq ring_begun = 0;  ///< see SessionSlot::ring_reset_seq()
+    Seq ring_begun = 0;      ///< see SessionSlot::ring_reset_seq()
     bool host_ring = false;  ///< true for the ring of the store domain or control domain
   };
   /// Allocates a slot for a new connection. The slot is valid until close_slot(), and its streams
@@ -114,9 +114,9 @@ class SessionArea {
   void end_request() noexcept { session_layout::store_word(header().in_flight, 0); }
 
   struct Crash {
-    std::uint32_t slot = 0;  ///< slot index
+    std::uint32_t slot = 0;     ///< slot index
     std::uint64_t ordinal = 0;  ///< number of the request within its connection
-    unsigned count = 0;  ///< consecutive crashes during this request; saturates at 15
+    unsigned count = 0;         ///< consecutive crashes during this request; saturates at 15
   };
   /// After adopt(), returns the request that the previous process was executing when it crashed, if
   /// any. A process that crashes before its first begin_request() is not counted.
@@ -139,8 +139,8 @@ class SessionArea {
   session_layout::Header* header_;
   bool private_ = false;
   std::vector<std::unique_ptr<SessionSlot>> slots_;  ///< by index; nullptr if never used
-  std::vector<std::uint32_t> free_;  ///< free slots that have no pages
-  std::vector<std::uint32_t> warm_;  ///< free slots that retain a few pages
+  std::vector<std::uint32_t> free_;                  ///< free slots that have no pages
+  std::vector<std::uint32_t> warm_;                  ///< free slots that retain a few pages
   std::uint32_t open_ = 0;
   std::uint32_t rings_ = 0;
   std::vector<std::string> damage_;

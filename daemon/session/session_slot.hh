@@ -60,10 +60,10 @@ class SessionSlot {
   /// The values that publish() updates atomically. Positions count bytes since the start of a
   /// stream.
   struct Progress {
-    std::uint64_t in_begin = 0;  ///< input before this position has been handled
-    std::uint64_t handled = 0;  ///< ordinal of the last request whose reply is in the output
+    std::uint64_t in_begin = 0;   ///< input before this position has been handled
+    std::uint64_t handled = 0;    ///< ordinal of the last request whose reply is in the output
     std::uint64_t out_begin = 0;  ///< a message boundary at or before sent()
-    std::uint64_t out_end = 0;  ///< output before this position is sendable and survives a crash
+    std::uint64_t out_end = 0;    ///< output before this position is sendable and survives a crash
     std::uint64_t log_begin = 0;
     std::uint64_t log_end = 0;
   };

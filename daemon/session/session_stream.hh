@@ -109,7 +109,7 @@ class SessionStream {
   /// only while no published byte is still needed.
   std::uint64_t origin_ = 0;
   std::uint64_t reserved_ = 0;  ///< the region is backed by pages up to this offset
-  std::uint64_t touched_ = 0;  ///< the region has no pages beyond this offset
+  std::uint64_t touched_ = 0;   ///< the region has no pages beyond this offset
 };
 
 }  // namespace vxs::daemon

@@ -24,7 +24,7 @@ namespace vxs::daemon {
 inline constexpr const char* kGrantName = "lease";
 
 struct GrantMessage {
-  Seq seq = 0;  ///< all records up to this one are stored on a quorum
+  Seq seq = 0;                ///< all records up to this one are stored on a quorum
   std::int64_t until_us = 0;  ///< CLOCK_BOOTTIME; after this, another host may take over
 };
 

@@ -21,17 +21,17 @@ namespace vxs::daemon {
 
 /// The result of Ring::receive().
 enum class RingInput : std::uint8_t {
-  kMessage,  ///< a complete request was consumed
+  kMessage,   ///< a complete request was consumed
   kNeedMore,  ///< no complete request is available yet
   kBadIndex,  ///< invalid ring indices (A17: error 2)
-  kTooLong,  ///< oversized request (A7, A17: error 3)
+  kTooLong,   ///< oversized request (A7, A17: error 3)
 };
 
 /// The result of Ring::send().
 enum class RingOutput : std::uint8_t {
-  kDone,  ///< all sendable output was written
-  kFull,  ///< the ring is full until the guest reads
-  kMore,  ///< the limit for one turn was reached, and output remains
+  kDone,      ///< all sendable output was written
+  kFull,      ///< the ring is full until the guest reads
+  kMore,      ///< the limit for one turn was reached, and output remains
   kBadIndex,  ///< invalid ring indices (A17: error 2)
 };
 
@@ -87,18 +87,18 @@ class Ring {
 
   // --- managed by RingServer -------------------------------------------------
   std::unique_ptr<Session> session;  ///< nullptr until the ring is served
-  bool taken_up = false;  ///< the session was inherited and has not been resumed yet
-  bool lost_count = false;  ///< restore_indices() returned false
-  std::optional<Port> port;  ///< local port; nullopt if binding failed
+  bool taken_up = false;             ///< the session was inherited and has not been resumed yet
+  bool lost_count = false;           ///< restore_indices() returned false
+  std::optional<Port> port;          ///< local port; nullopt if binding failed
   Connection* connection = nullptr;  ///< nullptr until the ring is served
-  bool masked = false;  ///< the port fired and has not been unmasked yet
+  bool masked = false;               ///< the port fired and has not been unmasked yet
   bool paused = false;
-  bool queued = false;  ///< waiting for a turn
+  bool queued = false;       ///< waiting for a turn
   std::int64_t used_us = 0;  ///< total duration of the ring's turns
   bool is_slow = false;  ///< the last turn used half of the time slice, or the next will be longer
   std::pair<std::int64_t, std::uint64_t> place{};  ///< key in RingServer::backlog_, if queued
   bool touched = false;  ///< an index moved; signal the guest at the end of the loop iteration
-  bool listed = false;  ///< listed in RingServer::notify_list_
+  bool listed = false;   ///< listed in RingServer::notify_list_
   /// Monotonic time of the next poll, if the guest may make progress without signalling.
   std::optional<std::int64_t> look_at_us;
   unsigned looks = 0;  ///< consecutive polls without progress

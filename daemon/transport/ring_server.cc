@@ -103,19 +103,20 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
   if (!waiting_.contains(domid) &&
       !sessions.has_room_for(domid, server_->domains().served_always(domid))) {
     const SessionArea& area = sessions.area();
-    warn(domid, fmt::format("cannot attach its ring: no free connection slot ({} rings of at most "
-                            "{}, {} socket clients, {} slots in total). hint: shut down or migrate "
-                            "a domain{}, then start this domain again",
-                            area.ring_count(), area.ring_limit(),
-                            area.open_count() - area.ring_count(), area.slot_count(),
-                            area.ring_count() < area.ring_limit() ? " or close clients" : ""));
+    warn(domid,
+         fmt::format("cannot attach its ring: no free connection slot ({} of {} ring slots in use, "
+                     "socket clients: {}, total slots: {}). hint: shut down or migrate "
+                     "a domain{}, then start this domain again",
+                     area.ring_count(), area.ring_limit(), area.open_count() - area.ring_count(),
+                     area.slot_count(),
+                     area.ring_count() < area.ring_limit() ? " or close clients" : ""));
     record_attach_failure(domid, "no free connection slot");
     return tl::unexpected(AttachError{.code = ENOSPC});
   }
   auto page = hypervisor_.map_ring(domid);
   if (!page) {
-    warn(domid,
-         fmt::format("the ring page (grant 1) cannot be mapped: {}", std::strerror(page.error())));
+    warn(domid, fmt::format("cannot map the ring page (grant reference 1): {}",
+                            std::strerror(page.error())));
     record_attach_failure(domid,
                           fmt::format("cannot map the ring page: {}", std::strerror(page.error())));
     return tl::unexpected(AttachError{.code = page.error()});
@@ -126,7 +127,7 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
   }
   const auto bound = add(domid, std::move(*page), remote_port);
   if (!bound) {
-    warn(domid, fmt::format("event channel {} cannot be bound: {}", remote_port,
+    warn(domid, fmt::format("cannot bind event channel {}: {}", remote_port,
                             std::strerror(bound.error())));
     return tl::unexpected(AttachError{.code = bound.error()});
   }
@@ -184,10 +185,10 @@ void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
   const auto anew = open_session(*ring, begin);
   if (!anew) {
     ring->connection = nullptr;
-    record_attach_failure(domid, "out of memory for its session");
+    record_attach_failure(domid, "cannot create a session: out of memory");
     warn(domid,
-         "no memory for its session: it cannot use the store until it is released and introduced "
-         "again");
+         "cannot create a session: out of memory; the domain cannot use Xenstore until it is "
+         "released and reintroduced");
     return;
   }
   by_connection_.insert_or_assign(&connection, ring);
@@ -240,8 +241,8 @@ void RingServer::reintroduce(DomId domid, Port remote_port) {
     ring->port = *port;
     by_port_.insert_or_assign(*port, ring);
   } else {
-    warn(domid, fmt::format("event channel {} cannot be bound: {}; its ring is looked at every "
-                            "{} s until it is introduced again",
+    warn(domid, fmt::format("cannot bind event channel {}: {}; polling the ring every {} s until "
+                            "the domain is reintroduced",
                             remote_port, std::strerror(port.error()), kScanTicks));
   }
   ring->page().set_features(ring->page().features() | ring->connection->peer().features);
@@ -388,10 +389,10 @@ void RingServer::read(Ring& ring, std::size_t budget, std::int64_t until_us) {
     note_touched(ring);
     switch (input) {
       case RingInput::kBadIndex:
-        freeze(ring, {RingError::kIndex, "its request indices are impossible"});
+        freeze(ring, {RingError::kIndex, "invalid request indices"});
         return;
       case RingInput::kTooLong:
-        freeze(ring, {RingError::kProtocol, "it sent a message longer than 4096 bytes"});
+        freeze(ring, {RingError::kProtocol, "request payload exceeds 4096 bytes"});
         return;
       case RingInput::kNeedMore:
         if (!ring.has_input()) return;
@@ -415,12 +416,12 @@ void RingServer::write(Ring& ring) {
   ring.session->output_sent();
   note_touched(ring);
   if (output == RingOutput::kBadIndex) {
-    freeze(ring, {RingError::kIndex, "its reply indices are impossible"});
+    freeze(ring, {RingError::kIndex, "invalid reply indices"});
   } else if (output == RingOutput::kMore) {
     queue(ring);
   } else if (connection.is_closing() && connection.outbox.empty() &&
              !connection.outbox.has_deferred_reply()) {
-    freeze(ring, {RingError::kProtocol, "it cannot go on"});
+    freeze(ring, {RingError::kProtocol, "unrecoverable connection error"});
   }
 }
 
@@ -496,9 +497,8 @@ void RingServer::freeze(Ring& ring, const Offence& offence) {
       .frozen = true, .since_us = server_->clock().wall_us(), .cause = std::string(offence.what)};
   ring.session->begin_anew(*server_);
   notify(ring);
-  warn(ring.domid(),
-       fmt::format("{}: its ring is not served until it connects or is introduced again",
-                   offence.what));
+  warn(ring.domid(), fmt::format("{}; ring disabled until the domain reconnects or is reintroduced",
+                                 offence.what));
 }
 
 void RingServer::record_attach_failure(DomId domid, std::string cause) {
@@ -516,7 +516,7 @@ std::optional<RingServer::Outage> RingServer::outage(DomId domid) const {
   return Outage{.frozen = attached,
                 .since_us = started_us_,
                 .cause = attached ? "protocol violation before the daemon last restarted"
-                                  : "its event channel is unknown"};
+                                  : "unknown event channel"};
 }
 
 std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_t features) {
@@ -575,7 +575,7 @@ void RingServer::notify(Ring& ring) {
 
 void RingServer::warn(DomId domid, std::string_view sentence) {
   const auto line = limiter_.line(domid, logging::RateLimiter::at(server_->clock().monotonic_us()),
-                                  fmt::format("domain {}: {}", domid, sentence));
+                                  fmt::format("dom{}: {}", domid, sentence));
   if (line) server_->observer().warn(*line);
 }
 

@@ -119,7 +119,7 @@ class RingServer final : public Rings {
 
   /// Describes why a ring is not being served.
   struct Outage {
-    bool frozen = false;  ///< true after a ring violation; false if it could not be attached
+    bool frozen = false;        ///< true after a ring violation; false if it could not be attached
     std::int64_t since_us = 0;  ///< wall clock; never before the start of this process
     std::string cause;
   };
@@ -137,9 +137,9 @@ class RingServer final : public Rings {
   struct WaitingSession {
     Connection* connection = nullptr;
     std::unique_ptr<Session> session;
-    bool needs_reset = false;  ///< the ring indices must be reset
+    bool needs_reset = false;   ///< the ring indices must be reset
     bool needs_resume = false;  ///< inherited from the previous process; see resume_session()
-    bool saved = false;  ///< saved by the previous daemon at a clean shutdown
+    bool saved = false;         ///< saved by the previous daemon at a clean shutdown
   };
 
   // Session handling, defined in ring_server_sessions.cc.
@@ -207,7 +207,7 @@ class RingServer final : public Rings {
   std::function<void()> domains_changed_;
   std::optional<Port> virq_;
   bool virq_taken_ = false;  ///< VIRQ_DOM_EXC was read, but domains_changed_ has not run yet
-  Interest virq_due_;  ///< calls on_events() if the VIRQ was read elsewhere
+  Interest virq_due_;        ///< calls on_events() if the VIRQ was read elsewhere
   std::map<DomId, std::unique_ptr<Ring>> rings_;
   std::map<DomId, WaitingSession> waiting_;  ///< sessions of rings that cannot be attached yet
   std::unordered_map<Port, Ring*> by_port_;
@@ -222,9 +222,9 @@ class RingServer final : public Rings {
   /// after writing the rest of a request or freeing space for a reply. Rings whose reply is
   /// deferred for lack of memory are also polled.
   std::set<std::pair<std::int64_t, Ring*>> expected_;
-  Interest hurry_;  ///< armed while poll_queue_ is not empty
+  Interest hurry_;                           ///< armed while poll_queue_ is not empty
   std::optional<std::int64_t> hurry_at_us_;  ///< when poll_timer_ fires
-  std::vector<Ring*> touched_;  ///< rings to signal at the end of the loop iteration
+  std::vector<Ring*> touched_;               ///< rings to signal at the end of the loop iteration
   /// Rings detached during this loop iteration. They are destroyed at its end, because a function
   /// further up the stack may still be using them (J22, XSA-233, XSA-425).
   std::vector<std::unique_ptr<Ring>> gone_;

@@ -144,7 +144,8 @@ void RingServer::resume() {
 void RingServer::resume(Ring& ring) {
   const bool needs_resume = std::exchange(ring.taken_up, false);
   if (ring.lost_count && !asks_to_reconnect(ring)) {
-    freeze(ring, {RingError::kIndex, "while no daemon was there it changed the index of replies"});
+    freeze(ring,
+           {RingError::kIndex, "the guest modified rsp_prod while the daemon was not running"});
     return;
   }
   if (needs_resume) resume_session(*ring.connection, *ring.session);

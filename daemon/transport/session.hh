@@ -78,8 +78,8 @@ class Session {
   const std::uint64_t poison_;  ///< ordinal of the poison request, or 0
   TransactionLog log_;
   Connection* connection_ = nullptr;
-  std::uint64_t begun_;  ///< input position of the next request
-  bool held_ = false;  ///< the last request has no reply yet (Connection::Wait)
+  std::uint64_t begun_;   ///< input position of the next request
+  bool held_ = false;     ///< the last request has no reply yet (Connection::Wait)
   bool settled_ = false;  ///< the last request has been published as handled
 };
 

@@ -34,7 +34,7 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> create_area(bool is_priv
   for (std::uint32_t slots = kSlots;; slots /= 2) {
     auto created = SessionArea::create({.slots = slots, .is_private = is_private});
     if (created && slots < kSlots) {
-      spdlog::warn("address space is short: there can be {} connections at most", slots);
+      spdlog::warn("insufficient address space: limiting the number of connections to {}", slots);
     }
     if (created || slots <= kFewestSlots) return created;
   }
@@ -54,18 +54,17 @@ tl::expected<std::unique_ptr<Sessions>, std::string> Sessions::open(
     if (adopted) {
       area = std::move(*adopted);
       for (const auto& damage : area->damage()) {
-        spdlog::error("a connection cannot go on after the restart, and is closed: {}", damage);
+        spdlog::error("cannot restore a connection after the restart, closing it: {}", damage);
       }
     } else if (adopt_only) {
       return tl::unexpected(adopted.error());
     } else {
-      spdlog::error("the session area cannot be taken up ({}): every connection is closed",
-                    adopted.error());
+      spdlog::error("cannot restore connections: {}; closing all of them", adopted.error());
     }
   }
   if (adopt_only && (!area || !area->damage().empty())) {
-    return tl::unexpected(
-        fmt::format("session area: {}", area ? area->damage().front() : "there is none"));
+    return tl::unexpected(fmt::format("cannot restore the session area: {}",
+                                      area ? area->damage().front() : "not found"));
   }
   if (!area) {
     auto created = begin_area(supervisor == nullptr);
@@ -87,7 +86,8 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> Sessions::begin_area(boo
   std::uint64_t secret = 0;
   while (secret == 0) {
     if (::getrandom(&secret, sizeof secret, 0) != sizeof secret) {
-      return tl::unexpected(fmt::format("no random number: {}", std::strerror(errno)));
+      return tl::unexpected(
+          fmt::format("cannot generate a random number: {}", std::strerror(errno)));
     }
   }
   (*area)->set_tag(secret);
@@ -184,8 +184,8 @@ std::map<std::uint64_t, process::Descriptor> Sessions::take_newcomers() {
     ++lost;
   }
   if (lost > 0)
-    spdlog::warn(
-        "closing {} connections: what they had on their way before the restart is not known", lost);
+    spdlog::warn("closing {} connection{}: session state was lost in the restart", lost,
+                 lost == 1 ? "" : "s");
   return newcomers;
 }
 

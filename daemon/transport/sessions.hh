@@ -157,7 +157,7 @@ class Sessions {
   supervisor::Client* supervisor_;  ///< nullptr if the sessions are private
   std::unique_ptr<SessionArea> area_;
   std::map<std::uint64_t, process::Descriptor> inherited_;  ///< client sockets, by number
-  std::multimap<DomId, SessionSlot*> rings_;  ///< unclaimed ring slots
+  std::multimap<DomId, SessionSlot*> rings_;                ///< unclaimed ring slots
   bool were_saved_ = false;
   /// consecutive crashes that make a request poison; depends on the last exit status
   unsigned poison_deaths_;

@@ -95,7 +95,7 @@ void SocketServer::accept_clients() {
   // Out of slots, descriptors or memory. Existing clients are still served, and new ones wait in
   // the listen queue.
   warn(Repeated::kNotAccepted,
-       fmt::format("cannot accept a client ({}); {} are connected; trying again every {} ms",
+       fmt::format("cannot accept a client: {} (connected clients: {}); retrying every {} ms",
                    std::strerror(error), clients_.size(), kAcceptPauseUs / 1000));
   accepting_.disable();
   accept_again_.enable_after(kAcceptPauseUs);
@@ -116,8 +116,8 @@ void SocketServer::add_client(process::Descriptor fd, std::uint64_t number) {
   if (slot == nullptr) {
     const SessionArea& area = sessions_.area();
     warn(Repeated::kNoRoom,
-         fmt::format("cannot accept a client (pid {}): {} ({} socket clients, {} rings, {} slots "
-                     "in total). hint: close idle clients or shut down a domain",
+         fmt::format("cannot accept a client (pid {}): {} (socket clients: {}, rings: {}, total "
+                     "slots: {}). hint: close idle clients or shut down a domain",
                      peer.pid, sessions_.has_room() ? "out of memory" : "no free connection slot",
                      clients_.size(), area.ring_count(), area.slot_count()));
     sessions_.refuse(number, std::move(fd));
@@ -155,8 +155,8 @@ void SocketServer::resume(Sessions::Survivor survivor, const store::RecoveryRepo
   const SessionPeer kept = slot.peer();
   if (const auto counted = slot.attach(survivor.fd.get()); !counted) {
     server_.observer().error(
-        fmt::format("closing connection {} (pid {}): what it sent while the last process died is "
-                    "not known ({})",
+        fmt::format("closing connection {} (pid {}): cannot determine how much input the previous "
+                    "daemon received: {}",
                     slot.connection(), kept.pid, std::strerror(counted.error())));
     sessions_.end(slot, std::move(survivor.fd));
     return;

@@ -81,7 +81,7 @@ class SocketServer {
     /// The socket was full, so the loop waits for it to become writable. Otherwise flush() sends
     /// directly, because polling first would cost two extra system calls per reply.
     bool blocked = false;
-    bool ended = false;  ///< the peer has closed its sending side
+    bool ended = false;   ///< the peer has closed its sending side
     bool broken = false;  ///< protocol violation or read error
     /// The client no longer accepts replies. Its remaining requests are still executed (A12).
     bool output_closed = false;
@@ -121,7 +121,7 @@ class SocketServer {
   [[nodiscard]] std::size_t budget() const noexcept;
 
   EventLoop& loop_;
-  Server& server_;  ///< executes the requests
+  Server& server_;      ///< executes the requests
   Delivery& delivery_;  ///< tracks which connections have output
   int listen_fd_;
   Sessions& sessions_;

@@ -475,7 +475,7 @@ TEST(SlotLimit, Dom0IsServedWhenGuestsHaveAllTheirSlots) {
     EXPECT_EQ(introduce(*clients.front(), kGuests + 1), "ENOSPC");
     EXPECT_EQ(read(kernel, "/a"), round);
     EXPECT_TRUE(support::eventually([&] {
-      return daemon.output().find("no free connection slot (224 rings of at most 224") !=
+      return daemon.output().find("no free connection slot (224 of 224 ring slots") !=
              std::string::npos;
     }));
     daemon.restart();

@@ -24,8 +24,9 @@ class Slots : public KeptRingTest {
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error(), protocol::Error::kNospc);
     EXPECT_FALSE(run->domains.introduced(kExtra));
-    EXPECT_THAT(run->observer.said, Contains(AllOf(HasSubstr("domain 6: cannot attach its ring"),
-                                                   HasSubstr("at most 6"), HasSubstr("hint:"))));
+    EXPECT_THAT(run->observer.said,
+                Contains(AllOf(HasSubstr("dom6: cannot attach its ring"),
+                               HasSubstr("of 6 ring slots"), HasSubstr("hint:"))));
   }
 };
 

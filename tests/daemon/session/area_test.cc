@@ -219,12 +219,12 @@ TEST(SessionAreaAdopt, RefusesADamagedHeader) {
   EXPECT_THAT(why_not(area->fd()), HasSubstr("not a session area"));
   raw.header() = good;
   raw.header().version = session_layout::kVersion + 1;
-  EXPECT_THAT(why_not(area->fd()), HasSubstr("another layout"));
+  EXPECT_THAT(why_not(area->fd()), HasSubstr("unsupported layout version"));
   raw.header() = good;
   raw.header().slots += 1;
-  EXPECT_THAT(why_not(area->fd()), HasSubstr("damaged header"));
+  EXPECT_THAT(why_not(area->fd()), HasSubstr("corrupt header"));
   raw.header().checksum = session_layout::checksum(raw.header());
-  EXPECT_THAT(why_not(area->fd()), HasSubstr("another size"));
+  EXPECT_THAT(why_not(area->fd()), HasSubstr("size does not match"));
   raw.header() = good;
   EXPECT_EQ(why_not(area->fd()), "");
 }

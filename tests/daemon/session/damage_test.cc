@@ -87,8 +87,9 @@ TEST_F(WireDamage, ADamagedSlotIsNamedAndFreedAndTheOthersAreKept) {
   raw_.control(index).in_end = 1;
   const auto area = test::adopt(area_->fd());
   ASSERT_EQ(area->damage().size(), 1U);
-  EXPECT_EQ(area->damage()[0], "slot " + std::to_string(index) +
-                                   " (connection 2, descriptor client-102): its input is damaged");
+  EXPECT_EQ(area->damage()[0],
+            "slot " + std::to_string(index) +
+                " (connection 2, descriptor client-102): invalid input positions");
   EXPECT_EQ(find_slot(*area, 2), nullptr);
   EXPECT_NE(find_slot(*area, 1), nullptr);
   EXPECT_NE(find_slot(*area, 3), nullptr);
@@ -103,29 +104,29 @@ TEST_F(WireDamage, EveryWordIsLookedAt) {
   const Control good = control;
   auto& set = control.sets[control.selector];
   const std::vector<std::pair<const char*, std::function<void()>>> damages = {
-      {"its state", [&] { raw_.state(index) = 3; }},
-      {"who it is", [&] { control.kind = 2; }},
-      {"who it is", [&] { control.domid = 0x10000; }},
-      {"its selector", [&] { control.selector = 2; }},
-      {"its input", [&] { set.in_begin = control.in_end + 1; }},
-      {"its input", [&] { control.in_origin = set.in_begin + 1; }},
-      {"its input", [&] { control.in_end += session_layout::kInputSize; }},
-      {"its input", [&] { control.in_end = ~std::uint64_t{0}; }},
-      {"its output", [&] { set.out_begin = control.out_sent + 1; }},
-      {"its output", [&] { set.out_end = control.out_sent - 1; }},
-      {"its output", [&] { set.out_end = kSmall.output_limit + 1; }},
-      {"its output", [&] { control.out_sent = ~std::uint64_t{0}; }},
-      {"its output", [&] { set.out_origin = 1; }},
-      {"its output", [&] { set.out_origin = 3999 - 3 * kSmall.output_limit; }},
-      {"its output",
+      {"invalid slot state", [&] { raw_.state(index) = 3; }},
+      {"invalid client identity", [&] { control.kind = 2; }},
+      {"invalid client identity", [&] { control.domid = 0x10000; }},
+      {"invalid selector", [&] { control.selector = 2; }},
+      {"invalid input positions", [&] { set.in_begin = control.in_end + 1; }},
+      {"invalid input positions", [&] { control.in_origin = set.in_begin + 1; }},
+      {"invalid input positions", [&] { control.in_end += session_layout::kInputSize; }},
+      {"invalid input positions", [&] { control.in_end = ~std::uint64_t{0}; }},
+      {"invalid output positions", [&] { set.out_begin = control.out_sent + 1; }},
+      {"invalid output positions", [&] { set.out_end = control.out_sent - 1; }},
+      {"invalid output positions", [&] { set.out_end = kSmall.output_limit + 1; }},
+      {"invalid output positions", [&] { control.out_sent = ~std::uint64_t{0}; }},
+      {"invalid output positions", [&] { set.out_origin = 1; }},
+      {"invalid output positions", [&] { set.out_origin = 3999 - 3 * kSmall.output_limit; }},
+      {"invalid output positions",
        [&] {
          control.send_at = control.out_sent;
          control.send.msg_len = 1;
        }},
-      {"its transactions", [&] { set.log_end = kSmall.log_limit + 1; }},
-      {"its transactions", [&] { set.log_begin = set.log_end + 1; }},
-      {"its transactions", [&] { set.log_origin = 1; }},
-      {"its connection's id", [&] { raw_.control(second).connection = 1; }},
+      {"invalid transaction log positions", [&] { set.log_end = kSmall.log_limit + 1; }},
+      {"invalid transaction log positions", [&] { set.log_begin = set.log_end + 1; }},
+      {"invalid transaction log positions", [&] { set.log_origin = 1; }},
+      {"duplicate connection ID", [&] { raw_.control(second).connection = 1; }},
   };
   for (std::size_t i = 0; i < damages.size(); ++i) {
     damages[i].second();
