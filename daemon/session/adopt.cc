@@ -1,5 +1,6 @@
-// Taking up what a predecessor left. It is believed only as far as no access can go astray; more
-// than that cannot be known of bytes that a dying process may have damaged.
+// Adoption of the session area left by the previous process. A crashing process may have corrupted
+// the area, so it is validated, but only far enough to rule out out-of-bounds accesses. Other
+// corruption cannot be detected.
 #include <fmt/format.h>
 
 #include <unordered_set>
@@ -16,7 +17,8 @@ using session_layout::kFree;
 using session_layout::kRegionFactor;
 using session_layout::Set;
 
-/// No stream gets as far; sums with what a slot can hold do not overflow below it.
+/// Upper bound on stream positions. No real stream reaches it, and adding the capacity of a slot to
+/// a valid position cannot overflow.
 constexpr std::uint64_t kMaxPosition = std::uint64_t{1} << 62;
 
 bool sane_input(const Control& control, const Set& set) noexcept {
@@ -29,31 +31,33 @@ bool sane_input(const Control& control, const Set& set) noexcept {
 
 bool sane_stream(std::uint64_t begin, std::uint64_t used, std::uint64_t end, std::uint64_t origin,
                  std::uint64_t limit) noexcept {
-  const std::uint64_t place = begin - origin;  // of a wild one: far beyond the region
+  // A corrupt origin yields an offset far beyond the region.
+  const std::uint64_t place = begin - origin;
   return end <= kMaxPosition && begin <= used && used <= end && end - begin <= limit &&
          place <= limit * kRegionFactor - (end - begin);
 }
 
-/// Error: the part of the slot that is damaged.
+/// Validates a slot. The error names the invalid part.
 tl::expected<void, const char*> check_slot(const Control& control, std::uint32_t state,
                                            const Geometry& geometry) noexcept {
   const bool socket = state == static_cast<std::uint32_t>(SessionKind::kSocket);
   if (!socket && state != static_cast<std::uint32_t>(SessionKind::kRing))
-    return tl::make_unexpected("its state");
-  if (control.kind != state || control.domid > 0xFFFF) return tl::make_unexpected("who it is");
-  if (control.selector > 1) return tl::make_unexpected("its selector");
+    return tl::make_unexpected("invalid slot state");
+  if (control.kind != state || control.domid > 0xFFFF)
+    return tl::make_unexpected("invalid client identity");
+  if (control.selector > 1) return tl::make_unexpected("invalid selector");
   const Set& set = session_layout::published(control);
-  if (!sane_input(control, set)) return tl::make_unexpected("its input");
+  if (!sane_input(control, set)) return tl::make_unexpected("invalid input positions");
   const std::uint64_t left =
       socket && control.send_at == control.out_sent ? control.send.msg_len : std::uint64_t{0};
   if (control.out_sent > kMaxPosition ||
       !sane_stream(set.out_begin, control.out_sent, set.out_end, set.out_origin,
                    geometry.output_limit) ||
       left > set.out_end - control.out_sent) {
-    return tl::make_unexpected("its output");
+    return tl::make_unexpected("invalid output positions");
   }
   if (!sane_stream(set.log_begin, set.log_begin, set.log_end, set.log_origin, geometry.log_limit)) {
-    return tl::make_unexpected("its transactions");
+    return tl::make_unexpected("invalid transaction log positions");
   }
   return {};
 }
@@ -66,15 +70,15 @@ tl::expected<void, const char*> check_header(const Header& header, std::uint64_t
   }
   if (header.checksum != session_layout::checksum(header) || header.slots == 0 ||
       header.slots > session_layout::kMaxSlots) {
-    return tl::make_unexpected("damaged header");
+    return tl::make_unexpected("corrupt header");
   }
   for (const std::uint64_t limit : {header.output_limit, header.log_limit}) {
     if (limit < session_layout::kMinLimit || limit > session_layout::kMaxLimit)
-      return tl::make_unexpected("damaged header");
+      return tl::make_unexpected("corrupt header");
   }
   const Geometry geometry{
       .slots = header.slots, .output_limit = header.output_limit, .log_limit = header.log_limit};
-  if (geometry.size() != size) return tl::make_unexpected("of another size");
+  if (geometry.size() != size) return tl::make_unexpected("size does not match the header");
   return {};
 }
 
@@ -86,7 +90,7 @@ tl::expected<std::unique_ptr<SessionArea>, std::string> SessionArea::adopt(proce
   const auto sane = file->size() < sizeof(Header)
                         ? tl::make_unexpected("not a session area")
                         : check_header(*reinterpret_cast<const Header*>(file->at(0)), file->size());
-  if (!sane) return tl::make_unexpected(fmt::format("session area: {}", sane.error()));
+  if (!sane) return tl::make_unexpected(fmt::format("invalid session area: {}", sane.error()));
   std::unique_ptr<SessionArea> area(new SessionArea(std::move(*file)));
   area->file_.leave_out_of_dumps(area->geometry().data(0));
   area->slots_.resize(area->header().slots);
@@ -106,20 +110,21 @@ void SessionArea::adopt_slots() {
     const auto& control = *reinterpret_cast<const Control*>(file_.at(where.block(index)));
     auto sane = check_slot(control, state, where);
     if (sane && !seen.insert(control.connection).second)
-      sane = tl::make_unexpected("its connection's id");
+      sane = tl::make_unexpected("duplicate connection ID");
     if (sane) {
       slot(index).take_up();
       ++open_;
       if (slot(index).kind() == SessionKind::kRing) ++rings_;
     } else {
-      damage_.push_back(fmt::format("slot {} (connection {}, descriptor client-{}): {} is damaged",
-                                    index, control.connection, control.descriptor, sane.error()));
+      damage_.push_back(fmt::format("slot {} (connection {}, descriptor client-{}): {}", index,
+                                    control.connection, control.descriptor, sane.error()));
       session_layout::store_word(states()[index], kFree);
     }
   }
 }
 
-// The predecessor's spare pages, and those of slots in whose closing it died.
+// Releases the pages of all free slots and builds the free list. Free slots still have pages if the
+// previous process cached them for reuse or crashed while closing them.
 void SessionArea::give_back_free_slots() noexcept {
   const Geometry where = geometry();
   const std::uint32_t count = header().slots;
