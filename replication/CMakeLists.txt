@@ -30,6 +30,7 @@ vxs_executable(vxenstored-replicate
     app/fleet_put.cc app/fleet_vms.cc app/grant_socket.cc app/main.cc app/options.cc app/program.cc
     app/serve_command.cc app/shared_store.cc app/status_file.cc app/stores.cc app/vm_report.cc app/writer_note.cc
     ../tools/vxs/daemon_status.cc
+    ../tools/vxs/json.cc
     ../tools/vxs/open_store.cc
   LINK vxs_replication vxs_etcd vxs_config vxs_process vxs_logging CLI11::CLI11
     nlohmann_json::nlohmann_json PkgConfig::xenstore spdlog::spdlog fmt::fmt Threads::Threads)

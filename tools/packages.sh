@@ -19,7 +19,8 @@ build_packages=(
 # shells.
 check_packages=(
   "clang-$clang" "clang-tidy-$clang" "clang-format-$clang" "libclang-rt-$clang-dev"
-  "lld-$clang" "llvm-$clang" "xen-utils-$xen" e2fsprogs mold mandoc tshark fish zsh)
+  "lld-$clang" "llvm-$clang" "xen-utils-$xen" e2fsprogs mold mandoc tshark fish zsh
+  python3-jsonschema)
 
 # Besides, for replication/ and its tests with real etcd servers. Without them it is not built.
 replication_packages=(libgrpc++-dev protobuf-compiler-grpc etcd-server etcd-client openssl)

@@ -5,12 +5,12 @@
 #include <cstdio>
 #include <ctime>
 #include <map>
-#include <nlohmann/json.hpp>
 
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
 #include "replication/vms/fleet_vms.hh"
+#include "tools/vxs/json.hh"
 
 namespace vxs::replication {
 namespace {
@@ -65,16 +65,21 @@ tl::expected<Rows, std::string> read_rows(const Pool& pool) {
 
 void print_json(const Row& row) {
   const WriterKey& writer = row.writer;
-  const nlohmann::json line{{"store", row.name},
-                            {"host", writer.host},
-                            {"state", state_name(writer.state)},
-                            {"time", writer.time},
-                            {"vms", row.vms},
-                            {"seq", writer.seq},
-                            {"epoch", writer.epoch},
-                            {"version", row.xenstore.version},
-                            {"xenstore-silent-since", row.xenstore.silent_since}};
-  fmt::print("{}\n", line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  const auto time = [](const std::string& text) {
+    return parse_clock(text) ? tools::Json(text) : tools::Json();
+  };
+  const std::int64_t age = std::time(nullptr) - parse_clock(writer.time).value_or(0);
+  const tools::Json line{{"store", row.name},
+                         {"host", writer.host},
+                         {"host_reachable", age <= kSilentAfter},
+                         {"state", state_name(writer.state)},
+                         {"last_seen_time", time(writer.time)},
+                         {"vm_count", row.vms},
+                         {"seq", writer.seq},
+                         {"term", writer.epoch},
+                         {"xenstore_version", tools::or_null(row.xenstore.version)},
+                         {"xenstore_unreachable_since", time(row.xenstore.silent_since)}};
+  fmt::print("{}", tools::json_line("fleet_store", line));
 }
 
 void print_line(const Row& row) {

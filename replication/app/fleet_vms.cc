@@ -13,6 +13,7 @@
 #include "protocol/escape.hh"
 #include "replication/app/commands.hh"
 #include "replication/app/stores.hh"
+#include "tools/vxs/json.hh"
 
 namespace vxs::replication {
 namespace {
@@ -100,6 +101,28 @@ class Fleet {
   bool is_complete_ = true;
 };
 
+/// Returns the fields of a "fleet_vm" object.
+tools::Json vm_json(const VmEntry& vm, const FleetHost& host,
+                    const std::vector<DoubleStart>& duplicates) {
+  std::vector<std::string> other_hosts;
+  for (const DoubleStart& duplicate : duplicates) {
+    if (duplicate.uuid != vm.uuid) continue;
+    other_hosts = duplicate.hosts;
+    if (std::erase(other_hosts, host.store) == 0) other_hosts.clear();
+  }
+  return {{"vm", tools::or_null(vm.name())},
+          {"host", host.store},
+          {"host_reachable", host.is_live()},
+          {"uuid", vm.uuid},
+          {"domid", vm.domid},
+          {"start_time", parse_clock(vm.since) ? tools::Json(vm.since) : tools::Json()},
+          {"duplicate_hosts", other_hosts},
+          {"nodes", vm.nodes},
+          {"removed", false}};
+}
+
+void print_json(const tools::Json& vm) { fmt::print("{}", tools::json_line("fleet_vm", vm)); }
+
 void print_row(const VmEntry& vm, const FleetHost& host) {
   std::string doubt;
   if (!host.xenstore_silent_since.empty()) {
@@ -132,7 +155,7 @@ int print_vms(const Hosts& hosts, const VmsOptions& options) {
         fmt::print("{:<24} {:<36} {:<20} {:>5} {}\n", "NAME", "UUID", "HOST", "DOMID", "SINCE");
       }
       if (options.json) {
-        fmt::print("{}\n", fleet_vm_to_json(vm, host, twice));
+        print_json(vm_json(vm, host, twice));
       } else {
         print_row(vm, host);
       }
@@ -188,25 +211,27 @@ int run(Context& context, const VmsOptions& options) {
 }
 
 int run(Context& context, const WatchOptions& /*options*/) {
-  std::map<std::string, std::string> told;  // by host and UUID
+  std::map<std::string, tools::Json> told;  // by host and UUID
   Fleet fleet(context.pools);
   do {
     fleet.look(false);
     const Hosts hosts = fleet.hosts();
-    std::map<std::string, std::string> lines;
+    std::map<std::string, tools::Json> lines;
     const auto twice = find_double_starts(hosts);
     for (const FleetHost& host : hosts) {
       for (const VmEntry& vm : host.vms) {
-        lines[host.store + "/" + vm.uuid] = fleet_vm_to_json(vm, host, twice);
+        lines[host.store + "/" + vm.uuid] = vm_json(vm, host, twice);
       }
     }
     for (const auto& [key, line] : lines) {
-      if (std::exchange(told[key], line) != line) fmt::print("{}\n", line);
+      if (std::exchange(told[key], line) != line) print_json(line);
     }
     for (auto one = told.begin(); one != told.end();) {
       const bool is_there = lines.contains(one->first);
-      if (!is_there)
-        fmt::print("{},\"gone\":true}}\n", one->second.substr(0, one->second.size() - 1));
+      if (!is_there) {
+        one->second["removed"] = true;
+        print_json(one->second);
+      }
       one = is_there ? std::next(one) : told.erase(one);
     }
     std::fflush(stdout);

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <map>
-#include <nlohmann/json.hpp>
 
 namespace vxs::replication {
 namespace {
@@ -39,20 +38,6 @@ std::vector<DoubleStart> find_double_starts(const std::vector<FleetHost>& hosts)
     if (one.hosts.size() > 1) result.push_back(std::move(one));
   }
   return result;
-}
-
-std::string fleet_vm_to_json(const VmEntry& vm, const FleetHost& host,
-                             const std::vector<DoubleStart>& twice) {
-  nlohmann::json line = nlohmann::json::parse(vm_to_json(vm));
-  line["uuid"] = vm.uuid;
-  line["host"] = host.store;
-  line["live"] = host.is_live();
-  for (const DoubleStart& one : twice) {
-    if (one.uuid != vm.uuid) continue;
-    std::vector<std::string> others = one.hosts;
-    if (std::erase(others, host.store) > 0) line["also-on"] = others;
-  }
-  return line.dump();
 }
 
 std::string span_text(std::int64_t seconds) {

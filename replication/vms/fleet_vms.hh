@@ -36,11 +36,6 @@ struct DoubleStart {
 /// NAME--incoming and NAME--migratedaway.
 [[nodiscard]] std::vector<DoubleStart> find_double_starts(const std::vector<FleetHost>& hosts);
 
-/// One JSON object for a line: that of vm_to_json() with `uuid`, `host`, `live`, and `also-on` if
-/// it runs twice.
-[[nodiscard]] std::string fleet_vm_to_json(const VmEntry& vm, const FleetHost& host,
-                                           const std::vector<DoubleStart>& twice);
-
 /// "12 s", "3 min", "5 h", "2 days"
 [[nodiscard]] std::string span_text(std::int64_t seconds);
 

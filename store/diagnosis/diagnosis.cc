@@ -141,10 +141,10 @@ Device judge(const DeviceRecord& record, const Vm& vm, std::vector<Finding>& fin
 
 std::string_view cause_name(Cause cause) noexcept {
   constexpr std::array<std::string_view, 16> kNames{
-      "left-over",     "toolstack-gave-up", "toolstack-died", "backend-absent",
-      "backend-error", "hotplug-error",     "no-image",       "hotplug-hung",
-      "no-permission", "frontend-stuck",    "frontend-error", "guest-crashed",
-      "guest-stopped", "frontend-silent",   "backend-silent", "disconnected"};
+      "orphaned_nodes",    "toolstack_aborted", "toolstack_exited", "backend_missing",
+      "backend_error",     "hotplug_error",     "image_missing",    "hotplug_timeout",
+      "permission_denied", "frontend_stuck",    "frontend_error",   "guest_crashed",
+      "guest_shutdown",    "frontend_timeout",  "backend_timeout",  "disconnected"};
   return kNames[static_cast<std::size_t>(cause)];
 }
 

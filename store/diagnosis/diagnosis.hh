@@ -30,7 +30,7 @@ enum class Cause : std::uint8_t {
   kBackendSilent,    ///< the back-end did not answer the guest's driver
   kDisconnected,     ///< it was connected, and the VM runs on without it
 };
-/// "hotplug-error": a stable name for programs.
+/// "hotplug_error": a stable name for programs.
 [[nodiscard]] std::string_view cause_name(Cause cause) noexcept;
 
 struct Finding {

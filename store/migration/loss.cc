@@ -46,13 +46,13 @@ std::string describe(const Loss& loss) { return who(loss) + ": " + what(loss); }
 std::string_view loss_name(Loss::Kind kind) noexcept {
   switch (kind) {
     case Loss::Kind::kWatchDepth:
-      return "watch-depth";
+      return "watch_depth";
     case Loss::Kind::kFeatures:
       return "features";
     case Loss::Kind::kDomainQuota:
-      return "domain-quota";
+      return "domain_quota";
     case Loss::Kind::kGlobalQuota:
-      return "global-quota";
+      return "global_quota";
     case Loss::Kind::kDomain:
       return "domain";
     case Loss::Kind::kWatch:

@@ -29,7 +29,7 @@ struct Loss {
 
 /// One sentence: "domain 5, connection 7: …". What clients chose is escaped.
 [[nodiscard]] std::string describe(const Loss& loss);
-/// "watch-depth" and so on, for programs.
+/// "watch_depth" and so on, for programs.
 [[nodiscard]] std::string_view loss_name(Loss::Kind kind) noexcept;
 
 }  // namespace vxs::store::migration

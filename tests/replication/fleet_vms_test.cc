@@ -108,14 +108,15 @@ TEST_F(FleetVms, ListsWhatRunsOnHostsWithEitherDaemon) {
   EXPECT_THAT(all.out, HasSubstr(fmt::format("web-1                    {} host-a", kWeb)));
   EXPECT_THAT(all.out, HasSubstr("db\\x1b"));
   EXPECT_THAT(fleet({"vms", "--host", "host-b", "--json"}).out,
-              testing::AllOf(HasSubstr(R"("host":"host-b","live":true,"name":"db\u001b")"),
+              testing::AllOf(HasSubstr(R"("vm":"db\u001b","host":"host-b","host_reachable":true)"),
                              Not(HasSubstr("web-1"))));
   EXPECT_EQ(fleet({"vms", "web"}).exit_code, 1);
   EXPECT_THAT(fleet({"vms", "--host", "host-c"}).err, HasSubstr("etcd knows no host host-c"));
   ASSERT_TRUE(eventually([&] { return read_file("watch").find(kWeb) != std::string::npos; }));
   machine_a.destroy(5);
   ASSERT_TRUE(eventually([&] { return fleet({"vms", "web*"}).exit_code == 1; }));
-  ASSERT_TRUE(eventually([&] { return read_file("watch").find("gone") != std::string::npos; }));
+  ASSERT_TRUE(eventually(
+      [&] { return read_file("watch").find(R"("removed":true)") != std::string::npos; }));
   EXPECT_THAT(read_file("watch"), HasSubstr(kDb));
   copy_a.signal(SIGTERM);
   EXPECT_EQ(copy_a.wait(kPatience), 0) << read_file("host-a");
@@ -128,7 +129,7 @@ TEST_F(FleetVms, SaysWhatIsDangerous) {
   const Ended twice = fleet({"vms"});
   EXPECT_EQ(twice.exit_code, 1);
   EXPECT_THAT(twice.err, HasSubstr(fmt::format("VM web ({}) has run on host-a and host-b", kWeb)));
-  EXPECT_THAT(fleet({"vms", "--json", "web"}).out, HasSubstr(R"("also-on":["host-b"])"));
+  EXPECT_THAT(fleet({"vms", "--json", "web"}).out, HasSubstr(R"("duplicate_hosts":["host-b"])"));
   const Ended silent = fleet({"vms", "--host", "host-c"});
   EXPECT_EQ(silent.exit_code, 0);
   EXPECT_THAT(silent.err, HasSubstr("host-c has been silent for 5 min: make sure that it is off"));
@@ -195,7 +196,7 @@ TEST_F(FleetVms, ShowsWhichXenstoreAHostHasAndWhetherItAnswers) {
   EXPECT_TRUE(eventually([&] {
     return read_file("host-a").find("has answered at " + host_a.socket_path()) != std::string::npos;
   })) << read_file("host-a");
-  EXPECT_THAT(fleet({"--json"}).out, HasSubstr(R"("xenstore-silent-since":"20)"));
+  EXPECT_THAT(fleet({"--json"}).out, HasSubstr(R"("xenstore_unreachable_since":"20)"));
   host_a.process().signal(SIGCONT);
   EXPECT_TRUE(eventually([&] { return fleet({}).out.find("no Xenstore") == std::string::npos; }))
       << read_file("host-a");
@@ -217,7 +218,7 @@ TEST_F(FleetVms, ThePageShowsTheVmsOfAllHostsAndWhichOneIsSilent) {
                     dir_.path() + "/page");
   ASSERT_TRUE(eventually([&] { return read_file("page").find("token=") != std::string::npos; }))
       << read_file("page");
-  // {"address":"http://localhost:PORT/#host=…&token=…",…
+  // {…,"url":"http://localhost:PORT/#host=…&token=…",…
   const std::string said = read_file("page");
   const std::size_t address = said.find("http://"), token = said.find("token=") + 6;
   Ended answer;
@@ -229,8 +230,8 @@ TEST_F(FleetVms, ThePageShowsTheVmsOfAllHostsAndWhichOneIsSilent) {
                      said.substr(address, said.find('#') - address) + "api/fleet"});
     return answer.out.find("host-a") != std::string::npos;
   });
-  EXPECT_THAT(answer.out, HasSubstr(R"("host":"host-a","live":true,"name":"web")"));
-  EXPECT_THAT(answer.out, HasSubstr(R"("host":"host-b","live":false,"name":"db")"));
+  EXPECT_THAT(answer.out, HasSubstr(R"("vm":"web","host":"host-a","host_reachable":true)"));
+  EXPECT_THAT(answer.out, HasSubstr(R"("vm":"db","host":"host-b","host_reachable":false)"));
 }
 
 TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {

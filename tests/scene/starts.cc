@@ -201,16 +201,16 @@ Played boots_slowly(Host& host, std::uint32_t domid) {
 }  // namespace
 
 std::vector<Start> failing_starts() {
-  return {{"hang1", "hotplug-hung", "vif 0", "vif-bridge", script_hangs},
-          {"bridge1", "hotplug-error", "vif 0", "vmnet7", bridge_missing},
-          {"image1", "no-image", "vbd 51712", "/srv/image1.img", image_missing},
-          {"silent1", "frontend-silent", "vif 0", "never answered", guest_silent},
-          {"dead1", "toolstack-died", "vif 0", "xl[", toolstack_dies},
-          {"reused1", "left-over", "vif 0", "earlier dom", domid_reused},
-          {"module1", "backend-absent", "vif 0", "xen-netback", module_absent},
-          {"stuck1", "frontend-stuck", "vif 0", "Closed", front_end_stuck},
-          {"perms1", "no-permission", "vif 0", "fix-perms[", permissions_wrong},
-          {"crash1", "guest-crashed", "vbd 51712", "crash", guest_crashes}};
+  return {{"hang1", "hotplug_timeout", "vif 0", "vif-bridge", script_hangs},
+          {"bridge1", "hotplug_error", "vif 0", "vmnet7", bridge_missing},
+          {"image1", "image_missing", "vbd 51712", "/srv/image1.img", image_missing},
+          {"silent1", "frontend_timeout", "vif 0", "never answered", guest_silent},
+          {"dead1", "toolstack_exited", "vif 0", "xl[", toolstack_dies},
+          {"reused1", "orphaned_nodes", "vif 0", "earlier dom", domid_reused},
+          {"module1", "backend_missing", "vif 0", "xen-netback", module_absent},
+          {"stuck1", "frontend_stuck", "vif 0", "Closed", front_end_stuck},
+          {"perms1", "permission_denied", "vif 0", "fix-perms[", permissions_wrong},
+          {"crash1", "guest_crashed", "vbd 51712", "crash", guest_crashes}};
 }
 
 std::vector<Start> healthy_starts() {

@@ -22,7 +22,7 @@ class Why : public ::testing::Test {
     const auto json = nlohmann::json::parse(outcome.out, nullptr, false);
     ASSERT_TRUE(json.is_object()) << outcome.out;
     EXPECT_EQ(json["vm"], start.vm);
-    EXPECT_EQ(json["connected"], is_healthy);
+    EXPECT_EQ(json["healthy"], is_healthy);
     const std::size_t told = text.out.find("=>");
     if (is_healthy) {
       EXPECT_TRUE(json["cause"].is_null());
@@ -31,7 +31,7 @@ class Why : public ::testing::Test {
     }
     EXPECT_EQ(json["cause"]["kind"], start.cause);
     EXPECT_EQ(json["cause"]["device"], start.device);
-    EXPECT_NE(json["cause"]["text"].get<std::string>().find(start.text), std::string::npos);
+    EXPECT_NE(json["cause"]["message"].get<std::string>().find(start.text), std::string::npos);
     EXPECT_EQ(text.out.find("=>", told + 2), std::string::npos) << "one cause only";
   }
 };

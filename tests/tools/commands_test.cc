@@ -103,6 +103,7 @@ TEST_F(AtTest, JsonHasPathValueAndPermissions) {
   EXPECT_EQ(all[2]["permissions"], "n0,r5#1");
   const auto one = objects(vxs({"--json", "at", "5", "read", "/local/domain/5/data"}).out);
   EXPECT_EQ(one.at(0)["value_base64"], "YRtbMzFtcmVkAAoiXP8=");
+  EXPECT_THAT(one.at(0)["value"].get<std::string>(), testing::EndsWith("\\\uFFFD"));
 }
 
 TEST_F(AtTest, MomentsOutsideHistoryAreNotFound) {
@@ -179,7 +180,7 @@ TEST_F(ConflictsTest, FiltersAndJson) {
   ASSERT_EQ(all.size(), 1u);
   EXPECT_EQ(all[0]["seq"], 10);
   EXPECT_EQ(all[0]["domid"], 5);
-  EXPECT_EQ(all[0]["transaction"], 8);
+  EXPECT_EQ(all[0]["transaction_id"], 8);
   EXPECT_EQ(all[0]["paths"], nlohmann::json({"/tool/third"}));
   EXPECT_EQ(
       all[0]["conflicts_with"],

@@ -73,11 +73,11 @@ TEST_F(VxsFoldedTest, LogGivesOneObjectForEachSeq) {
   EXPECT_EQ(all[3]["domid"], 4);
   EXPECT_EQ(all[3]["op"], "write");
   EXPECT_EQ(all[3]["paths"], json::array({"/b"}));
-  EXPECT_EQ(all[3]["connection"], 17);
-  EXPECT_EQ(all[3]["folded"]["first"], 2);
-  EXPECT_EQ(all[3]["folded"]["last"], 5);
+  EXPECT_EQ(all[3]["connection_id"], 17);
+  EXPECT_EQ(all[3]["squashed"]["first_seq"], 2);
+  EXPECT_EQ(all[3]["squashed"]["last_seq"], 5);
   EXPECT_EQ(all[3]["requests"], json::array({"write /b 0→1"}));
-  EXPECT_FALSE(all[0].contains("folded"));
+  EXPECT_EQ(all[0].at("squashed"), nullptr);
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "/a"}).out)), (std::vector<Seq>{6, 4, 2, 1}));
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "--domain", "3"}).out)),
             (std::vector<Seq>{5, 4, 2}));

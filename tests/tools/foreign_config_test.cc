@@ -95,8 +95,8 @@ TEST_F(ForeignConfigTest, FsckFindsAMissingCommitOfSuchACopy) {
     EXPECT_EQ(run.exit_code, 1);
     const auto all = objects(run.out);
     EXPECT_TRUE(std::any_of(all.begin(), all.end(), [&](const nlohmann::json& each) {
-      return each["part"] == "history" &&
-             each["finding"].get<std::string>().find(missing.hex()) != std::string::npos;
+      return each.value("component", "") == "history" &&
+             each["message"].get<std::string>().find(missing.hex()) != std::string::npos;
     })) << run.out;
   }
   EXPECT_EQ(marks(), "");

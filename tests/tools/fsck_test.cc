@@ -35,8 +35,8 @@ TEST_F(FsckTest, AGoodRepositoryHasNoFindings) {
   EXPECT_THAT(run.out, HasSubstr("11 commits, 1 failed transactions"));
   EXPECT_THAT(run.out, HasSubstr("no findings"));
   const auto summary = objects(vxs({"fsck", "--json"}).out).back();
-  EXPECT_EQ(summary["part"], "summary");
-  EXPECT_EQ(summary["findings"], 0);
+  EXPECT_EQ(summary["schema"], "fsck_summary/v1");
+  EXPECT_EQ(summary["problem_count"], 0);
 }
 
 TEST_F(FsckTest, AMissingObjectIsAFindingThatSaysWhatToDo) {
@@ -84,10 +84,10 @@ TEST_F(FsckTest, ATreeAgainstTheLayoutIsAFinding) {
   EXPECT_EQ(run.exit_code, 1);
   const auto all = objects(run.out);
   ASSERT_EQ(all.size(), 4u) << run.out;
-  EXPECT_THAT(all[0]["finding"], HasSubstr(".meta has no good line for ."));
-  EXPECT_THAT(all[1]["finding"], HasSubstr(".meta has no good line for a"));
-  EXPECT_THAT(all[2]["finding"], HasSubstr("does not end with a newline"));
-  EXPECT_EQ(all[3]["findings"], 3);
+  EXPECT_THAT(all[0]["message"], HasSubstr(".meta has no good line for ."));
+  EXPECT_THAT(all[1]["message"], HasSubstr(".meta has no good line for a"));
+  EXPECT_THAT(all[2]["message"], HasSubstr("does not end with a newline"));
+  EXPECT_EQ(all[3]["problem_count"], 3);
 }
 
 TEST_F(FsckTest, AConflictRefWithAnotherNameIsAFinding) {

@@ -181,9 +181,9 @@ TEST_F(StockToOurs, H8_TreeGuestsAndWatchesOfTheStockDaemonGoOnWithOurs) {
   const Outcome run = vxs(ours_->dir(), {"import", "--json", file_});
   ASSERT_EQ(run.exit_code, 0) << run.out << run.err;
   const auto json = nlohmann::json::parse(run.out);
-  EXPECT_EQ(json["version"], 1);
-  EXPECT_EQ(json["rings"], 3);
-  EXPECT_EQ(json["watches"], 2);
+  EXPECT_EQ(json["stream_version"], 1);
+  EXPECT_EQ(json["ring_count"], 3);
+  EXPECT_EQ(json["watch_count"], 2);
   EXPECT_EQ(json["notes"], nlohmann::json({"1 socket connections end here"})) << run.out;
 
   ours_->restart();
@@ -316,7 +316,7 @@ TEST_F(OursToStock, H8_TheStockDaemonStartsFromWhatWeExport) {
   ASSERT_EQ(run.exit_code, 0) << run.out << run.err;
   const auto json = nlohmann::json::parse(run.out);
   std::vector<std::string> sentences;
-  for (const auto& loss : json["losses"]) sentences.push_back(loss["sentence"]);
+  for (const auto& loss : json["losses"]) sentences.push_back(loss["message"]);
   EXPECT_THAT(
       sentences,
       testing::UnorderedElementsAre(

@@ -115,8 +115,10 @@ TEST_F(VxsVmTest, TopCountsEachLifeOfADomidByItselfAndWithinTheRange) {
   }
   flush();
   const std::string all = vxs({"--json", "top"}).out;
-  EXPECT_THAT(all, HasSubstr(R"("who":"life5/3","changes":50,)"));
-  EXPECT_THAT(all, HasSubstr(R"("who":"life7/3","changes":70,)"));
+  EXPECT_THAT(all,
+              HasSubstr(R"("author":"life5/3","path":"/local/domain/3/x","change_count":50,)"));
+  EXPECT_THAT(all,
+              HasSubstr(R"("author":"life7/3","path":"/local/domain/3/x","change_count":70,)"));
   EXPECT_THAT(
       vxs({"top", "--since", std::to_string(before + 10), "--until", std::to_string(before + 40)})
           .out,

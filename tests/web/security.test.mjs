@@ -75,8 +75,11 @@ test('a guest named <img onerror=…> is text in every view', async () => {
 test('the VMs of all hosts are a view, in which a hostile name is text', async () => {
   const other = await openPage(browser, server, { viewport: { width: 390, height: 800 } });
   // Lines of `vxs fleet vms --json`, which needs etcd.
-  const vm = { name: hostile, uuid: '6f1c0a52-7d1e-4c59-9a55-0c1d2e3f4a5b', domid: 7, since: '2026-12-20T22:35:10Z' };
-  const rows = [{ ...vm, host: 'xen1', live: true, 'also-on': ['xen2'] }, { ...vm, host: 'xen3', live: false }];
+  const vm = { vm: hostile, uuid: '6f1c0a52-7d1e-4c59-9a55-0c1d2e3f4a5b', domid: 7, start_time: '2026-12-20T22:35:10Z' };
+  const rows = [
+    { ...vm, host: 'xen1', host_reachable: true, duplicate_hosts: ['xen2'] },
+    { ...vm, host: 'xen3', host_reachable: false, duplicate_hosts: [] },
+  ];
   await other.route('**/api/fleet?*', (route) => route.fulfill({ body: rows.map((row) => `${JSON.stringify(row)}\n`).join('') }));
   await other.reload();
   await other.locator('#views a', { hasText: 'Hosts' }).waitFor();

@@ -67,7 +67,7 @@ export async function startServer(options, environment = {}, port = 0) {
       throw new Error('vxs web ended');
     }),
   ]);
-  const { address, ssh } = JSON.parse(line);
+  const { url: address, ssh_command: ssh } = JSON.parse(line);
   const url = new URL(address);
   return {
     address,

@@ -33,5 +33,6 @@ install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME
 install(FILES docs/vxenstored.toml.example DESTINATION share/doc/vxenstored/examples)
 install(FILES docs/git-layout.md docs/guarantees.md docs/migration.md docs/replication.md docs/trace.md
   DESTINATION share/doc/vxenstored)
+install(FILES tools/schema/vxs.schema.json DESTINATION share/vxenstored)
 install(DIRECTORY tools/monitoring DESTINATION share/doc/vxenstored)
 install(FILES tools/wireshark/xenstore.lua DESTINATION lib/${CMAKE_LIBRARY_ARCHITECTURE}/wireshark/plugins)

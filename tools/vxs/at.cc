@@ -87,8 +87,8 @@ class At {
     json["permissions"] = store::format_permissions(meta->perms);
     const auto children = tree_.children(node);
     if (!children) return tl::make_unexpected(children.error());
-    json["children"] = children->size();
-    context_.out.write(json_line(json));
+    json["child_count"] = children->size();
+    context_.out.write(json_line("node", std::move(json)));
     return {};
   }
 

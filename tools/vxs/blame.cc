@@ -32,7 +32,7 @@ void add_commit(Json& json, const std::string& prefix, const reader::HistoryComm
   json[prefix + "seq"] = commit.seq();
   json[prefix + "commit"] = commit.id.hex();
   json[prefix + "time"] = reader::format_utc_time(commit.time_us);
-  json[prefix + "who"] = who(commit, labels);
+  json[prefix + "author"] = who(commit, labels);
   json[prefix + "domid"] = or_null(reader::domain_of(commit));
 }
 
@@ -44,7 +44,7 @@ void print(Context& context, reader::VmLabels& labels, const reader::BlamedNode&
     add_commit(json, "", node.value_by.commit, labels);
     json["permissions"] = perms;
     add_commit(json, "permissions_", node.perms_by.commit, labels);
-    context.out.write(json_line(json));
+    context.out.write(json_line("blame", std::move(json)));
     return;
   }
   write_line(context.out, node.value_by.commit, labels,

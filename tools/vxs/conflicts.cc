@@ -90,7 +90,7 @@ int run(Context& context, const ConflictsOptions& options) {
     if (context.json()) {
       const auto json = entry_json(*repository, {commit, {}}, labels, false);
       if (!json) return report(context, json.error());
-      context.out.write(json_line(*json));
+      context.out.write(json_line("commit", *json));
     } else {
       const auto cause = reader::conflict_cause(commit);
       const auto subject = subject_of(*repository, cause.value_or(reader::ConflictCause{}));

@@ -42,7 +42,7 @@ int run(Context& context, const DiffOptions& options) {
   }
   const auto done = reader::diff_trees(*from, *to, path, [&](const reader::NodeChange& change) {
     if (context.json()) {
-      context.out.write(json_line(change_json(change)));
+      context.out.write(json_line("diff", change_json(change)));
     } else {
       write_change(context.out, change);
     }

@@ -236,8 +236,8 @@ int diff_starts(Context& context, const DiffOptions& options) {
   for (const auto& [after_us, change] : all) {
     if (context.json()) {
       Json json = change_json(change);
-      json["after_us"] = after_us;
-      context.out.write(json_line(json));
+      json["offset_us"] = after_us;
+      context.out.write(json_line("start_diff", json));
     } else {
       write_change(context.out, change);
     }

@@ -6,6 +6,7 @@
 #include "store/history/subject.hh"
 #include "store/history_reader/main_line.hh"
 #include "store/history_reader/requests.hh"
+#include "store/history_reader/whole_number.hh"
 #include "tools/vxs/entry_words.hh"
 
 namespace vxs::tools {
@@ -16,9 +17,25 @@ constexpr std::size_t kShortId = 10;
 /// Adds what a change says about values and permissions of one side.
 void add_side(Json& json, const std::string& prefix, const std::optional<std::string>& value,
               const std::vector<protocol::PermEntry>& perms) {
-  if (!value) return;
-  add_bytes(json, prefix + "value", *value);
-  json[prefix + "permissions"] = store::format_permissions(perms);
+  add_bytes(json, prefix + "value", value);
+  json[prefix + "permissions"] = value ? Json(store::format_permissions(perms)) : Json();
+}
+
+/// Converts the process in a Connection: or Started-By: trailer. Returns null if there is none.
+Json process_json(std::string_view process) {
+  if (process.empty()) return {};
+  const auto number = [&](std::string_view key) {
+    return or_null(reader::whole_number<std::uint64_t>(store::process_field(process, key)));
+  };
+  return {{"pid", number("pid")},
+          {"uid", number("uid")},
+          {"login_uid", number("login")},
+          {"unit", or_null(store::process_field(process, "unit"))},
+          {"command", or_null(store::process_field(process, "command"))}};
+}
+
+Json op_json(std::string_view summary) {
+  return summary == "several" ? Json("mixed") : or_null(snake_case(summary));
 }
 
 Json conflict_json(const reader::HistoryCommit& commit) {
@@ -73,10 +90,10 @@ void write_listed(Output& out, const reader::HistoryCommit& commit) {
 }
 
 std::string change_op(const reader::NodeChange& change) {
-  if (change.created && change.removed) return "rm+create";
+  if (change.created && change.removed) return "replace";
   if (change.created) return "create";
   if (change.removed) return "rm";
-  if (change.value_changed()) return change.perms_changed() ? "write+perms" : "write";
+  if (change.value_changed()) return change.perms_changed() ? "write_perms" : "write";
   return "perms";
 }
 
@@ -154,24 +171,27 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
   Json json{{"seq", or_null(commit.number("Seq"))},
             {"commit", commit.id.hex()},
             {"time", reader::format_utc_time(commit.time_us)},
-            {"who", words.who},
-            {"vm", words.vm},
-            {"what", words.what},
+            {"author", or_null(words.who)},
+            {"vm_label", or_null(words.vm)},
+            {"description", words.what},
             {"domid", or_null(reader::domain_of(commit))},
-            {"connection", or_null(connection.id)},
-            {"op", requests.summary},
+            {"connection_id", or_null(connection.id)},
+            {"op", op_json(requests.summary)},
             {"paths", std::move(paths)},
-            {"transaction", or_null(commit.number("Transaction"))},
+            {"transaction_id", or_null(commit.number("Transaction"))},
             {"conflicts_with", conflict_json(commit)},
             {"base_seq", or_null(commit.number("Base-Seq"))},
-            {"subject", commit.subject}};
-  if (!connection.peer.empty()) json["peer"] = connection.peer;
-  if (const auto starter = commit.trailer("Started-By"); !starter.empty()) {
-    json["started_by"] = starter;
-  }
-  if (!entry.merge.is_null()) json["merge"] = entry.merge.hex();
+            {"subject", commit.subject},
+            {"process", process_json(connection.peer)},
+            {"started_by", process_json(commit.trailer("Started-By"))},
+            {"merge_commit", entry.merge.is_null() ? Json() : Json(entry.merge.hex())},
+            {"squashed", nullptr},
+            {"aggregated", nullptr},
+            {"requests", nullptr},
+            {"changes", nullptr}};
   if (commit.fold) {  // the trees show the changes of all records of the fold: no "changes"
-    json["folded"] = {{"first", commit.fold->first}, {"last", commit.fold->last}};
+    json[commit.fold->is_summary ? "aggregated" : "squashed"] = {{"first_seq", commit.fold->first},
+                                                                 {"last_seq", commit.fold->last}};
     json["requests"] = Json::array();
     for (const auto& [key, value] : commit.trailers) {
       if (key == "Request") json["requests"].push_back(value);

@@ -37,14 +37,13 @@ void write_change(Output& out, const reader::NodeChange& change);
 /// records' changes too.
 void write_listed(Output& out, const reader::HistoryCommit& commit);
 
-/// The op of a change: create, write, rm, perms; several with "+" between.
+/// The op of a change: create, write, rm, perms, write_perms or replace.
 [[nodiscard]] std::string change_op(const reader::NodeChange& change);
 [[nodiscard]] Json change_json(const reader::NodeChange& change);
 
-/// The object of --json: seq, commit, time, who, vm, what, domid, connection, op, paths,
-/// transaction, conflicts_with, and more. Reads trees only if the commit does not list its
-/// requests. `with_changes` adds "changes". One record of a folded commit has "folded" and
-/// "requests" instead. Errors: kUnreadable.
+/// Returns the fields of a "commit" object. `with_changes` fills in "changes", except for a record
+/// of a squashed or aggregate commit, which has "requests" instead. Otherwise trees are read only
+/// if the commit does not list all its requests. Errors: kUnreadable.
 [[nodiscard]] reader::ReadResult<Json> entry_json(const reader::Repository& repository,
                                                   const reader::LogEntry& entry,
                                                   reader::VmLabels& labels, bool with_changes);

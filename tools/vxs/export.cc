@@ -39,13 +39,18 @@ reader::ReadResult<void> write_stream(const std::string& path, std::string_view 
 }
 
 Json loss_json(const migration::Loss& loss) {
-  Json json{{"what", migration::loss_name(loss.kind)},
+  using Kind = migration::Loss::Kind;
+  const bool is_watch = loss.kind == Kind::kWatch || loss.kind == Kind::kWatchDepth;
+  const bool is_quota = loss.kind == Kind::kDomainQuota || loss.kind == Kind::kGlobalQuota;
+  const bool has_setting = loss.kind != Kind::kWatch && loss.kind != Kind::kDomain;
+  Json json{{"kind", migration::loss_name(loss.kind)},
             {"domid", or_null(loss.domid)},
-            {"connection", loss.connection}};
-  add_bytes(json, "name", loss.name);
-  add_bytes(json, "token", loss.token);
-  json["value"] = loss.number;
-  json["sentence"] = migration::describe(loss);
+            {"connection_id", loss.connection == 0 ? Json() : Json(loss.connection)},
+            {"path", is_watch ? Json(loss.name) : Json()}};
+  add_bytes(json, "token", is_watch ? std::optional<std::string_view>(loss.token) : std::nullopt);
+  json["quota"] = is_quota ? Json(loss.name) : Json();
+  json["setting"] = has_setting ? Json(loss.number) : Json();
+  json["message"] = migration::describe(loss);
   return json;
 }
 
@@ -54,14 +59,14 @@ void print(Context& context, const ExportOptions& options, Seq seq,
   if (context.json()) {
     Json losses = Json::array();
     for (const auto& loss : exported.losses) losses.push_back(loss_json(loss));
-    context.out.write(json_line({{"file", options.file},
-                                 {"version", options.version},
-                                 {"seq", seq},
-                                 {"nodes", exported.nodes},
-                                 {"rings", exported.connections},
-                                 {"watches", exported.watches},
-                                 {"domains", exported.domains},
-                                 {"losses", std::move(losses)}}));
+    context.out.write(json_line("export", {{"file", options.file},
+                                           {"stream_version", options.version},
+                                           {"seq", seq},
+                                           {"node_count", exported.nodes},
+                                           {"ring_count", exported.connections},
+                                           {"watch_count", exported.watches},
+                                           {"domain_count", exported.domains},
+                                           {"losses", std::move(losses)}}));
     return;
   }
   for (const auto& loss : exported.losses) {

@@ -22,8 +22,9 @@ class Findings {
   void add(std::string_view part, const reader::Finding& finding) {
     if (++findings_ > kMaxPrinted) return;
     if (context_.json()) {
-      context_.out.write(
-          json_line({{"part", part}, {"finding", finding.what}, {"advice", finding.advice}}));
+      context_.out.write(json_line(
+          "fsck_problem",
+          {{"component", part}, {"message", finding.what}, {"advice", or_null(finding.advice)}}));
     } else {
       context_.out.write(Colour::kRed, part);
       context_.out.write(": " + finding.what + "\n");
@@ -41,12 +42,11 @@ class Findings {
 
   [[nodiscard]] int finish(const reader::CheckCounts& counts) {
     if (context_.json()) {
-      context_.out.write(json_line({{"part", "summary"},
-                                    {"findings", findings_},
-                                    {"commits", counts.commits},
-                                    {"failed_transactions", counts.failed},
-                                    {"trees", counts.trees},
-                                    {"values", counts.blobs}}));
+      context_.out.write(json_line("fsck_summary", {{"problem_count", findings_},
+                                                    {"commit_count", counts.commits},
+                                                    {"failed_transaction_count", counts.failed},
+                                                    {"tree_count", counts.trees},
+                                                    {"blob_count", counts.blobs}}));
     } else {
       if (findings_ > kMaxPrinted) note(fmt::format("... and {} more", findings_ - kMaxPrinted));
       note(fmt::format("history: {} commits, {} failed transactions, {} trees, {} values: {}",

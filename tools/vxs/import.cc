@@ -91,13 +91,13 @@ reader::ReadResult<void> write_state(const std::string& directory, StateTree& st
 void print(Context& context, const std::string& directory, const migration::Imported& imported) {
   const auto version = static_cast<unsigned>(imported.version);
   if (context.json()) {
-    context.out.write(json_line({{"journal_dir", directory},
-                                 {"version", version},
-                                 {"nodes", imported.nodes},
-                                 {"rings", imported.connections.size()},
-                                 {"watches", imported.watches},
-                                 {"domains", imported.system.domains.size()},
-                                 {"notes", imported.notes}}));
+    context.out.write(json_line("import", {{"journal_dir", directory},
+                                           {"stream_version", version},
+                                           {"node_count", imported.nodes},
+                                           {"ring_count", imported.connections.size()},
+                                           {"watch_count", imported.watches},
+                                           {"domain_count", imported.system.domains.size()},
+                                           {"notes", imported.notes}}));
     return;
   }
   for (const std::string& note : imported.notes) {

@@ -1,9 +1,13 @@
 #include "tools/vxs/json.hh"
 
 #include <algorithm>
+#include <utility>
 
 namespace vxs::tools {
 namespace {
+
+/// See COMPATIBILITY in vxs-json(5) for the changes that require a new version.
+constexpr std::string_view kSchemaVersion = "v1";
 
 constexpr std::string_view kBase64Digits =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -50,16 +54,29 @@ std::string decode_base64(std::string_view text) {
   return bytes;
 }
 
-void add_bytes(Json& json, const std::string& key, std::string_view bytes) {
-  if (is_utf8(bytes)) {
-    json[key] = bytes;
+void add_bytes(Json& json, const std::string& key, std::optional<std::string_view> bytes) {
+  if (!bytes || is_utf8(*bytes)) {
+    json[key] = or_null(bytes);
   } else {
-    json[key + std::string(kBase64Suffix)] = encode_base64(bytes);
+    json[key] = Json::parse(serialise(*bytes));
+    json[key + std::string(kBase64Suffix)] = encode_base64(*bytes);
   }
 }
 
-std::string json_line(const Json& json) {
-  return json.dump(-1, ' ', true, Json::error_handler_t::replace) + "\n";
+std::string snake_case(std::string_view name) {
+  std::string value(name);
+  std::ranges::replace(value, '-', '_');
+  return value;
+}
+
+std::string serialise(const Json& json) {
+  return json.dump(-1, ' ', true, Json::error_handler_t::replace);
+}
+
+std::string json_line(std::string_view kind, Json fields) {
+  Json line{{"schema", std::string(kind).append("/").append(kSchemaVersion)}};
+  for (const auto& field : fields.items()) line[field.key()] = std::move(field.value());
+  return serialise(line) + "\n";
 }
 
 }  // namespace vxs::tools

@@ -91,26 +91,27 @@ std::string_view outcome_of(const Device& device, const Diagnosis& diagnosis) {
     case Device::Outcome::kRemoved:
       return "removed";
     case Device::Outcome::kNotNeeded:
-      return "not-needed";
+      return "not_needed";
     case Device::Outcome::kFailed:
       break;
   }
   const bool is_cause = diagnosis.cause && diagnosis.cause->device == device.name();
-  return is_cause ? "failed" : "did-not-get-that-far";
+  return is_cause ? "failed" : "not_reached";
 }
 
 Json life_json(const Life& life) {
   Json json;
-  add_bytes(json, "vm", name_of(life));
+  const std::string name = name_of(life);
+  add_bytes(json, "vm", name.empty() ? std::nullopt : std::optional<std::string_view>(name));
   json["domid"] = life.domid;
   json["incarnation"] = life.incarnation == 0 ? Json() : Json(life.incarnation);
-  json["from"] = store::reader::format_utc_time(begin_of(life));
-  json["shutdown"] = life.shut_down ? Json(life.shutdown_reason) : Json();
+  json["start_time"] = store::reader::format_utc_time(begin_of(life));
+  json["shutdown_reason"] = life.shut_down ? Json(snake_case(life.shutdown_reason)) : Json();
   json["shutdown_time"] =
       life.shut_down ? Json(store::reader::format_utc_time(life.shut_down->time_us)) : Json();
   const auto end = end_of(life);
-  json["to"] = end ? Json(store::reader::format_utc_time(*end)) : Json();
-  json["known_until"] = store::reader::format_utc_time(life.until_us);
+  json["end_time"] = end ? Json(store::reader::format_utc_time(*end)) : Json();
+  json["as_of_time"] = store::reader::format_utc_time(life.until_us);
   return json;
 }
 
@@ -119,14 +120,15 @@ Json cause_json(const Diagnosis& diagnosis) {
   const diagnosis::Finding& cause = *diagnosis.cause;
   Json json{{"kind", diagnosis::cause_name(cause.cause)},
             {"device", cause.device.empty() ? Json() : Json(cause.device)}};
-  add_bytes(json, "text", cause.text);
-  json["since"] = store::reader::format_utc_time(cause.since_us);
-  json["may_still_come"] = cause.patience_us.has_value();
+  add_bytes(json, "message", cause.text);
+  json["start_time"] = store::reader::format_utc_time(cause.since_us);
+  json["pending"] = cause.patience_us.has_value();
   return json;
 }
 
 Json device_json(const Device& device, const Diagnosis& diagnosis) {
   Json json;
+  add_bytes(json, "name", device.name());
   add_bytes(json, "class", device.device_class);
   add_bytes(json, "id", device.id);
   json["outcome"] = outcome_of(device, diagnosis);
@@ -134,9 +136,9 @@ Json device_json(const Device& device, const Diagnosis& diagnosis) {
     return Json(store::reader::format_utc_time(step.mark.time_us));
   };
   const bool is_removed = !device.steps.empty() && device.steps.back().what == diagnosis::kRemoved;
-  json["from"] = device.steps.empty() ? Json() : time(device.steps.front());
-  json["to"] = is_removed ? time(device.steps.back()) : Json();
-  json["connected_after_us"] = or_null(device.connected_us);
+  json["start_time"] = device.steps.empty() ? Json() : time(device.steps.front());
+  json["end_time"] = is_removed ? time(device.steps.back()) : Json();
+  json["connect_duration_us"] = or_null(device.connected_us);
   return json;
 }
 

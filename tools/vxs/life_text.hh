@@ -32,16 +32,16 @@ namespace vxs::tools {
 /// When the VM was gone; nothing: it is there.
 [[nodiscard]] std::optional<std::int64_t> end_of(const diagnosis::Life& life);
 
-/// "connected", "failed" for the device that is the cause, "did-not-get-that-far", "removed",
-/// "not-needed".
+/// "connected", "failed" for the device that is the cause, "not_reached", "removed",
+/// "not_needed".
 [[nodiscard]] std::string_view outcome_of(const diagnosis::Device& device,
                                           const diagnosis::Diagnosis& diagnosis);
 
-/// vm, domid, incarnation, from, to, known_until, shutdown, shutdown_time.
+/// Returns the fields that "vm" and "diagnosis" objects share.
 [[nodiscard]] Json life_json(const diagnosis::Life& life);
-/// kind, device, text, since, may_still_come; null if there is no cause.
+/// Returns a "cause" object, or null if nothing failed.
 [[nodiscard]] Json cause_json(const diagnosis::Diagnosis& diagnosis);
-/// class, id, outcome, from, to, connected_after_us.
+/// Returns a "device" object without "steps".
 [[nodiscard]] Json device_json(const diagnosis::Device& device,
                                const diagnosis::Diagnosis& diagnosis);
 

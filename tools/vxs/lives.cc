@@ -93,7 +93,7 @@ std::string devices_text(const Row& row) {
     if (outcome == "failed") {
       text += "FAILED";
     } else {
-      text += outcome == "did-not-get-that-far" ? "-" : duration(device.connected_us.value_or(0));
+      text += outcome == "not_reached" ? "-" : duration(device.connected_us.value_or(0));
     }
   }
   return text;
@@ -191,7 +191,7 @@ class Lives {
 
   void print(const Row& row) {
     if (context_.json()) {
-      context_.out.write(json_line(json_of(row)));
+      context_.out.write(json_line("vm", json_of(row)));
     } else {
       print_line(row);
     }
@@ -200,15 +200,15 @@ class Lives {
 
   [[nodiscard]] static Json json_of(const Row& row) {
     Json json = life_json(row.life);
-    json["there"] = !row.is_gone;
-    json["end"] = end_text(row.life, row.is_gone);
-    json["connected"] = !row.diagnosis.cause;
+    json["exists"] = !row.is_gone;
+    json["state_description"] = or_null(end_text(row.life, row.is_gone));
+    json["healthy"] = !row.diagnosis.cause;
     json["cause"] = cause_json(row.diagnosis);
     json["devices"] = Json::array();
     for (const Device& device : row.diagnosis.devices) {
       json["devices"].push_back(device_json(device, row.diagnosis));
     }
-    json["left"] = row.left;
+    json["orphaned_paths"] = row.left;
     return json;
   }
 

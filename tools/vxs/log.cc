@@ -111,7 +111,7 @@ class Log {
         error_ = json.error();
         return;
       }
-      context_.out.write(json_line(*json));
+      context_.out.write(json_line("commit", *json));
     } else {
       if (context_.out.is_terminal()) {
         terminal_.write(entry);

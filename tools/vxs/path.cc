@@ -25,11 +25,11 @@ int run(Context& context, const PathOptions& options) {
   if (!trace) return report(context, trace.error());
   const bool directory = trace->node && trace->node->kind == reader::HistoryNode::Kind::kDirectory;
   if (context.json()) {
-    context.out.write(json_line({{"path", path},
-                                 {"git_path", trace->git_path},
-                                 {"exists", trace->node.has_value()},
-                                 {"directory", directory},
-                                 {"commit", commit->hex()}}));
+    context.out.write(json_line("git_path", {{"path", path},
+                                             {"git_path", trace->git_path},
+                                             {"exists", trace->node.has_value()},
+                                             {"is_directory", directory},
+                                             {"commit", commit->hex()}}));
   } else {
     context.out.write(trace->git_path + "\n");
   }

@@ -57,11 +57,11 @@ int run(Context& context, const PinsOptions&) {
   for (const auto& [name, commit] : pins) {
     const Seq seq = commit.number("Seq").value_or(commit.number("After-Seq").value_or(0));
     if (context.json()) {
-      context.out.write(json_line({{"name", name},
-                                   {"seq", seq},
-                                   {"commit", commit.id.hex()},
-                                   {"time", reader::format_utc_time(commit.time_us)},
-                                   {"subject", commit.subject}}));
+      context.out.write(json_line("pin", {{"name", name},
+                                          {"seq", seq},
+                                          {"commit", commit.id.hex()},
+                                          {"time", reader::format_utc_time(commit.time_us)},
+                                          {"subject", commit.subject}}));
       continue;
     }
     Line line(context.out);

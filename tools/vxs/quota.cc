@@ -116,7 +116,7 @@ int run(Context& context, const QuotaOptions& options) {
   }
   for (const DomainUse& domain : *domains) {
     if (context.json()) {
-      context.out.write(json_line(json_of(domain)));
+      context.out.write(json_line("quota", json_of(domain)));
     } else {
       write_table(context.out, domain);
     }

@@ -59,6 +59,17 @@ std::vector<std::pair<std::string, std::string>> about() {
           {"boot", running_boot()}};
 }
 
+/// Converts the labelled strings of about() to the fields of a "report_host" object.
+Json host_json(const Json& labelled) {
+  const auto field = [&](const char* label) {
+    const std::string text = labelled.at(label);
+    return text == "none" ? Json() : or_null(text);
+  };
+  return {{"vxs_version", field("vxs")},   {"time", field("time")},
+          {"os_release", field("system")}, {"kernel", field("kernel")},
+          {"xen_version", field("xen")},   {"boot_id", field("boot")}};
+}
+
 /// Whether a node's value says how drivers and toolstacks get on, and nothing that is anybody's
 /// business.
 bool is_harmless(std::string_view path) {
@@ -79,7 +90,7 @@ class Report {
       json[key] = value;
       if (!context_.json()) context_.out.write(fmt::format("{:<8} {}\n", key + ':', value));
     }
-    if (context_.json()) context_.out.write(json_line(json));
+    if (context_.json()) context_.out.write(json_line("report_host", host_json(json)));
     begin("vxs status --all");
     (void)run(context_, StatusOptions{.all = true});
     begin("vxs quota");
@@ -103,7 +114,7 @@ class Report {
  private:
   void begin(const std::string& title) {
     if (context_.json()) {
-      context_.out.write(json_line({{"section", title}}));
+      context_.out.write(json_line("report_section", {{"title", title}}));
     } else {
       context_.out.write(std::exchange(is_first_, false) ? "" : "\n");
       context_.out.write(Colour::kBold, "=== " + title);
@@ -134,10 +145,11 @@ class Report {
     }
     const std::string who = who_did(commit, labels);
     if (context_.json()) {
-      context_.out.write(json_line({{"seq", commit.seq()},
-                                    {"time", reader::format_utc_time(commit.time_us)},
-                                    {"who", who},
-                                    {"requests", std::move(requests)}}));
+      context_.out.write(
+          json_line("report_commit", {{"seq", commit.seq()},
+                                      {"time", reader::format_utc_time(commit.time_us)},
+                                      {"author", who},
+                                      {"details", std::move(requests)}}));
       return;
     }
     context_.out.write(
@@ -166,7 +178,9 @@ class Report {
     // The filter needs whole lines, however long.
     std::string line;
     const auto write_line = [&] {
-      context_.out.write(context_.json() ? json_line({{"line", line}}) : line);
+      if (context_.json())
+        line = json_line("report_log", {{"line", line.substr(0, line.find('\n'))}});
+      context_.out.write(line);
       line.clear();
     };
     for (int c = 0; (c = std::fgetc(pipe.get())) != EOF;) {

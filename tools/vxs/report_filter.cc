@@ -28,9 +28,7 @@ std::string filter_report_line(std::string_view line, bool is_json) {
   Json json = is_json ? Json::parse(line, nullptr, false) : Json();
   if (!json.is_structured()) return protocol::mask_displayed_credentials(line);
   mask_strings(json);
-  std::string text = json_line(json);
-  text.pop_back();
-  return text;
+  return serialise(json);
 }
 
 }  // namespace vxs::tools

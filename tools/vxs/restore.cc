@@ -326,9 +326,9 @@ void print(Context& context, const std::vector<Restoration>& steps, bool is_appl
     if (context.json()) {
       Json json = change_json(shown);
       json["op"] = change_json(step.change)["op"];  // masking can make the two values equal
-      json["refused"] = step.refusal.empty() ? Json() : Json(step.refusal);
+      json["refusal_reason"] = or_null(step.refusal);
       json["applied"] = is_applied;
-      context.out.write(json_line(json));
+      context.out.write(json_line("restore", json));
       continue;
     }
     if (step.change.value_changed() && !shown.value_changed()) {

@@ -88,7 +88,7 @@ int run(Context& context, const RetentionOptions&) {
   if (context.json()) {
     Json json{{"size", size == 0 ? Json() : Json(size)}};
     for (const SizeRow& row : rows) json[row.key] = row_json(row, size);
-    context.out.write(json_line(json));
+    context.out.write(json_line("retention", json));
     return kExitOk;
   }
   write_rows(context.out, rows, size);

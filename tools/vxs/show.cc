@@ -114,7 +114,7 @@ int run(Context& context, const ShowOptions& options) {
     reader::VmLabels labels(*repository);
     const auto json = entry_json(*repository, *entry, labels, true);
     if (!json) return report(context, json.error());
-    context.out.write(json_line(*json));
+    context.out.write(json_line("commit", *json));
     return kExitOk;
   }
   write_header(context.out, *entry);

@@ -229,7 +229,7 @@ int run(Context& context, const StatusOptions& options) {
   if (context.json()) {
     Json json{{"troubles", json_of(troubles)}};
     for (const auto& [name, lines] : parts()) json[name] = part_json(lines);
-    context.out.write(json_line(json));
+    context.out.write(json_line("status", json));
   } else if (options.all) {
     write_troubles(context.out, troubles, survey->denied.empty(), ~std::size_t{0});
     for (const auto& [name, lines] : parts()) write_part(context.out, name, lines);

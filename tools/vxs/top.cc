@@ -194,14 +194,15 @@ class Top {
   void print(const reader::HistoryCommit& commit, const std::string& key, const Tally& tally) {
     const auto& [part, part_changes] = tally.largest();
     if (context_.json()) {
-      Json json{{by_path_ ? "path" : "who", by_path_ ? key : shown(commit, key)},
-                {"changes", tally.changes},
-                {"most_per_second", tally.peak},
-                {"from", reader::format_utc_time(tally.first_us)},
-                {"to", reader::format_utc_time(tally.last_us)},
-                {by_path_ ? "who" : "path", by_path_ ? shown(commit, part) : part},
-                {by_path_ ? "who_changes" : "path_changes", part_changes}};
-      context_.out.write(json_line(json));
+      Json json{{"group_by", by_path_ ? "path" : "author"},
+                {"author", shown(commit, by_path_ ? part : key)},
+                {"path", by_path_ ? key : part},
+                {"change_count", tally.changes},
+                {"pair_change_count", part_changes},
+                {"peak_per_second", tally.peak},
+                {"start_time", reader::format_utc_time(tally.first_us)},
+                {"end_time", reader::format_utc_time(tally.last_us)}};
+      context_.out.write(json_line("top", std::move(json)));
       return;
     }
     Line line(context_.out);

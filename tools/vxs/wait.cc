@@ -164,14 +164,10 @@ using Waited = tl::expected<void, std::string>;
 void print(Context& context, const std::string& condition, Seen& seen, bool holds) {
   const std::lock_guard lock(seen.mutex);
   if (context.json()) {
-    Json json{{"condition", condition}, {"holds", holds}};
+    Json json{{"condition", condition}, {"satisfied", holds}};
     json["path"] = seen.path.empty() ? Json() : Json(seen.path);
-    if (seen.value) {
-      add_bytes(json, "value", *seen.value);
-    } else {
-      json["value"] = Json();
-    }
-    context.out.write(json_line(json));
+    add_bytes(json, "value", seen.value);
+    context.out.write(json_line("wait", json));
     return;
   }
   std::string text = seen.path;

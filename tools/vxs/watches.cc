@@ -170,7 +170,7 @@ int run(Context& context, const WatchesOptions& options) {
   bool is_below = false;
   for (const Watcher& watcher : *watchers) {
     if (context.json()) {
-      context.out.write(json_line(watcher_json(watcher)));
+      context.out.write(json_line("watch", watcher_json(watcher)));
       continue;
     }
     if (watcher.is_below && !is_below) context.out.write("only if it is removed:\n");

@@ -48,7 +48,7 @@ void tell(Context& context, const web::Listener& listener, const std::string& to
                   listener.port == 0 ? listener.path : fmt::format("localhost:{}", port),
                   user == nullptr ? "root" : user->pw_name, this_host());
   if (context.json()) {
-    context.out.write(json_line({{"address", address}, {"ssh", ssh}}));
+    context.out.write(json_line("web", {{"url", address}, {"ssh_command", ssh}}));
   } else {
     context.out.write(fmt::format("On the machine with your browser run\n    {}\n", ssh));
     if (listener.port != 0) context.out.write("unless it is this one, ");

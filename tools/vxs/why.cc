@@ -52,7 +52,7 @@ class Explanation {
 
   [[nodiscard]] Json json() const {
     Json json = life_json(life_);
-    json["connected"] = is_connected();
+    json["healthy"] = is_connected();
     json["cause"] = cause_json(diagnosis_);
     json["devices"] = Json::array();
     for (const Device& device : diagnosis_.devices) {
@@ -79,10 +79,10 @@ class Explanation {
     for (const Step& step : device.steps) {
       Json line{{"time", reader::format_utc_time(step.mark.time_us)},
                 {"seq", step.mark.seq},
-                {"took_us", step.took_us},
-                {"usual_us", or_null(usual_.of(device.device_class, step.what))}};
-      add_bytes(line, "what", step.what);
-      add_bytes(line, "who", step.mark.by.name);
+                {"duration_us", step.took_us},
+                {"median_us", or_null(usual_.of(device.device_class, step.what))}};
+      add_bytes(line, "description", step.what);
+      add_bytes(line, "author", step.mark.by.name);
       json["steps"].push_back(std::move(line));
     }
     return json;
@@ -183,7 +183,7 @@ int run(Context& context, const WhyOptions& options) {
   }
   const Explanation explanation(context, *life, diagnosis, *usual, wanted);
   if (context.json()) {
-    context.out.write(json_line(explanation.json()));
+    context.out.write(json_line("diagnosis", explanation.json()));
   } else {
     explanation.write_text();
   }

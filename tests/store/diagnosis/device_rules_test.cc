@@ -6,7 +6,7 @@
 namespace vxs::diagnosis {
 namespace {
 
-/// "vif 0 hotplug-error"; what it says is in `text`.
+/// "vif 0 hotplug_error"; what it says is in `text`.
 std::string cause(Story& story, std::string* text = nullptr) {
   const auto found = story.diagnose().cause;
   if (!found) return "none";
@@ -24,7 +24,7 @@ TEST(FailedStart, TheHotplugScriptSaysWhatIsMissing) {
   story.create().add_vif().back("2").hotplug("error", "Could not find bridge device xenbr1");
   story.after(0.2).take_away("vif/0", "vif/5/0").destroy();
   std::string text;
-  EXPECT_EQ(cause(story, &text), "vif 0 hotplug-error");
+  EXPECT_EQ(cause(story, &text), "vif 0 hotplug_error");
   EXPECT_EQ(text, "the hotplug script vif-bridge failed: Could not find bridge device xenbr1");
 }
 
@@ -32,19 +32,19 @@ TEST(FailedStart, TheHotplugScriptHangsUntilLibxlKillsIt) {
   Story story;
   story.create().add_vbd().back("2", "vbd/5/51712").found_disk();
   story.add_vif().back("2").after(40).take_away("vif/0", "vif/5/0").destroy();
-  EXPECT_EQ(cause(story), "vif 0 hotplug-hung");
+  EXPECT_EQ(cause(story), "vif 0 hotplug_timeout");
 }
 
 TEST(FailedStart, AHangingScriptThatUdevStartedLetsTheGuestRun) {
   Story story;
   story.create().add_vif().back("2").after(3).front("4").after(100);
-  EXPECT_EQ(cause(story), "vif 0 hotplug-hung");
+  EXPECT_EQ(cause(story), "vif 0 hotplug_timeout");
 }
 
 TEST(FailedStart, AScriptThatStillRunsMayYetSucceed) {
   Story story;
   story.create().add_vif().back("2").after(1);
-  EXPECT_EQ(cause(story), "vif 0 hotplug-hung");
+  EXPECT_EQ(cause(story), "vif 0 hotplug_timeout");
   EXPECT_TRUE(story.diagnose().cause->patience_us.has_value());
   story.after(39.5).take_away("vif/0", "vif/5/0");
   EXPECT_FALSE(story.diagnose().cause->patience_us.has_value());
@@ -53,7 +53,7 @@ TEST(FailedStart, AScriptThatStillRunsMayYetSucceed) {
 TEST(FailedStart, ABackEndThatDoesNotWaitForTheScriptIsConnectedToNothing) {
   Story story;
   story.create().add_vif().back("2").front("4").back("4").hotplug("error", "no bridge").after(50);
-  EXPECT_EQ(cause(story), "vif 0 hotplug-error");
+  EXPECT_EQ(cause(story), "vif 0 hotplug_error");
 }
 
 TEST(FailedStart, TheBlockScriptSucceedsWithoutADisk) {  // so it does if the file is missing
@@ -62,7 +62,7 @@ TEST(FailedStart, TheBlockScriptSucceedsWithoutADisk) {  // so it does if the fi
   story.write("/local/domain/0/backend/vbd/5/51712/hotplug-status", "connected");
   story.add_vif().back("2").hotplug("connected").after(3).front("3", "vbd/51712").after(400);
   std::string text;
-  EXPECT_EQ(cause(story, &text), "vbd 51712 no-image");
+  EXPECT_EQ(cause(story, &text), "vbd 51712 image_missing");
   EXPECT_TRUE(has(text, "/srv/web1.img")) << text;
 }
 
@@ -76,7 +76,7 @@ TEST(FailedStart, NoDriverTakesTheBackEnd) {
       .take_away("vif/0", "vif/5/0")
       .destroy();
   std::string text;
-  EXPECT_EQ(cause(story, &text), "vif 0 backend-absent");
+  EXPECT_EQ(cause(story, &text), "vif 0 backend_missing");
   EXPECT_TRUE(has(text, "xen-netback")) << text;
 }
 
@@ -87,14 +87,14 @@ TEST(FailedStart, TheBackEndReportsAnError) {
               "12 mapping shared-frames 8/9 port tx 4");
   story.back("5").front("5").back("6").front("6").after(1000);
   std::string text;
-  EXPECT_EQ(cause(story, &text), "vif 0 backend-error");
+  EXPECT_EQ(cause(story, &text), "vif 0 backend_error");
   EXPECT_TRUE(has(text, "mapping shared-frames")) << text;
 }
 
 TEST(FailedStart, TheGuestsDriverNeverAnswers) {
   Story story;
   story.create().add_vbd().connect_vbd().add_vif().back("2").hotplug("connected").after(1000);
-  EXPECT_EQ(cause(story), "vif 0 frontend-silent");
+  EXPECT_EQ(cause(story), "vif 0 frontend_timeout");
 }
 
 TEST(FailedStart, TheGuestCrashesWhileItConnects) {
@@ -103,7 +103,7 @@ TEST(FailedStart, TheGuestCrashesWhileItConnects) {
   story.hotplug("connected").after(2).front("3", "vbd/51712").after(0.01);
   story.shut_down(Shutdown::kCrash, "crash").after(0.5).destroy();
   std::string text;
-  EXPECT_EQ(cause(story, &text).substr(4), "51712 guest-crashed");
+  EXPECT_EQ(cause(story, &text).substr(4), "51712 guest_crashed");
   EXPECT_TRUE(has(text, "crash")) << text;
 }
 
@@ -111,13 +111,13 @@ TEST(FailedStart, AGuestThatCrashesForWantOfItsDiskDoesNotHideIt) {
   Story story;
   story.create().add_vbd().add_vif().back("2").hotplug("connected").after(5).front("4").back("4");
   story.shut_down(Shutdown::kCrash, "crash").after(0.5).destroy();
-  EXPECT_EQ(cause(story), "vbd 51712 backend-absent");
+  EXPECT_EQ(cause(story), "vbd 51712 backend_missing");
 }
 
 TEST(FailedStart, TheFrontEndIsInAStateThatNoDriverLeaves) {
   Story story;
   story.create().add_vif().back("2").hotplug("connected").after(1).front("6").after(400);
-  EXPECT_EQ(cause(story), "vif 0 frontend-stuck");
+  EXPECT_EQ(cause(story), "vif 0 frontend_stuck");
 }
 
 TEST(FailedStart, TheFrontEndsDirectoryBelongsToSomebodyElse) {
@@ -127,7 +127,7 @@ TEST(FailedStart, TheFrontEndsDirectoryBelongsToSomebodyElse) {
   story.permit(front, {{0, protocol::Access::kNone, 0}});
   story.permit(front + "/state", {{0, protocol::Access::kNone, 0}}).after(400);
   std::string text;
-  EXPECT_EQ(cause(story, &text), "vif 0 no-permission");
+  EXPECT_EQ(cause(story, &text), "vif 0 permission_denied");
   EXPECT_TRUE(has(text, "xenstore-chmod[99]")) << text;
 }
 
@@ -136,14 +136,14 @@ TEST(FailedStart, TheGuestMayNotReadTheBackEnd) {
   story.create().add_vif();
   story.permit("/local/domain/0/backend/vif/5/0/state", {{0, protocol::Access::kNone, 0}});
   story.back("2").hotplug("connected").after(400);
-  EXPECT_EQ(cause(story), "vif 0 no-permission");
+  EXPECT_EQ(cause(story), "vif 0 permission_denied");
 }
 
 TEST(FailedStart, ABackEndOfAnEarlierLifeIsStillThere) {
   Story story;
   story.create().add_vif().connect_vif().released().next_life();
   story.by(kXl).remove("/local/domain/5").create().add_vif().after(10).destroy();
-  EXPECT_EQ(cause(story), "vif 0 left-over");
+  EXPECT_EQ(cause(story), "vif 0 orphaned_nodes");
 }
 
 TEST(FailedStart, AFrontEndOfAnEarlierLifeIsStillThere) {
@@ -155,14 +155,14 @@ TEST(FailedStart, AFrontEndOfAnEarlierLifeIsStillThere) {
       .write("/local/domain/0/backend/vif/5/0/state", "1")
       .back("2")
       .after(400);
-  EXPECT_EQ(cause(story), "vif 0 left-over");
+  EXPECT_EQ(cause(story), "vif 0 orphaned_nodes");
 }
 
 TEST(FailedStart, TheToolstackDiesBeforeItIntroducesTheVm) {
   Story story;
   story.by(kXl).write("/local/domain/5/name", "web1").after(60);
   std::string text;
-  EXPECT_EQ(cause(story, &text), "VM toolstack-died");
+  EXPECT_EQ(cause(story, &text), "VM toolstack_exited");
   EXPECT_TRUE(has(text, kXl)) << text;
 }
 
@@ -171,19 +171,19 @@ TEST(FailedStart, TheToolstackDiesBetweenTheTwoEnds) {
   story.create().by(kXl).write("/local/domain/5/device/vif/0/backend",
                                "/local/domain/0/backend/vif/5/0");
   story.write("/local/domain/5/device/vif/0/state", "1").after(60);
-  EXPECT_EQ(cause(story), "vif 0 toolstack-died");
+  EXPECT_EQ(cause(story), "vif 0 toolstack_exited");
 }
 
 TEST(FailedStart, TheToolstackDiesBeforeItRunsTheScript) {
   Story story;
   story.create().add_vif().back("2").after(600);
-  EXPECT_EQ(cause(story), "vif 0 toolstack-died");
+  EXPECT_EQ(cause(story), "vif 0 toolstack_exited");
 }
 
 TEST(FailedStart, TheToolstackGivesUpBeforeThereAreDevices) {
   Story story;
   story.by(kXl).write("/local/domain/5/name", "web1").after(0.5).remove("/local/domain/5").after(9);
-  EXPECT_EQ(cause(story), "VM toolstack-gave-up");
+  EXPECT_EQ(cause(story), "VM toolstack_aborted");
 }
 
 TEST(FailedStart, ADriverLetsGoOfAVmThatRunsOn) {
@@ -198,7 +198,7 @@ TEST(FailedStart, TheEarliestStageCountsHoweverManyDevicesFail) {
   Story story;
   story.create().add_vbd().add_vif().add_vif(1).back("2", "vbd/5/51712").found_disk();
   story.back("2").hotplug("error", "no bridge").back("2", "vif/5/1").after(400);
-  EXPECT_EQ(cause(story), "vif 0 hotplug-error");
+  EXPECT_EQ(cause(story), "vif 0 hotplug_error");
   EXPECT_EQ(story.diagnose().devices.size(), 3u);
 }
 

@@ -27,17 +27,13 @@ export function Changes({ rows, route }) {
           href=${to(route.view, { ...route.fields, change: name })}
         >
           <time>${clock(ms)}</time>
-          <span class="who">${row.who}</span>
-          <span class="vm">${row.vm}</span>
-          <span class="what" title=${row.what}>${row.what}</span>
+          <span class="who">${row.author}</span>
+          <span class="vm">${row.vm_label}</span>
+          <span class="what" title=${row.description}>${row.description}</span>
         </a>`;
     })}
   </div>`;
 }
-
-/// "pid=812 uid=0 command=xl" as {pid, uid, command}.
-const fieldsOf = (peer = '') =>
-  Object.fromEntries(peer.split(' ').map((field) => [field.split('=')[0], field.slice(field.indexOf('=') + 1)]));
 
 const value = (text) => (text === '' ? html`<i>empty</i>` : html`<q>${text}</q>`);
 
@@ -46,8 +42,8 @@ function NodeChange({ change, seq }) {
   return html`<li class=${change.op}>
     <a href=${to('tree', { path: change.path, at: change.op === 'rm' ? seq - 1 : seq })}>${change.path}</a>
     <div>
-      ${before !== undefined && before !== after && html`<del>${value(before)}</del>`}
-      ${after !== undefined && before !== after && html`<ins>${value(after)}</ins>`}
+      ${before !== null && before !== after && html`<del>${value(before)}</del>`}
+      ${after !== null && before !== after && html`<ins>${value(after)}</ins>`}
       ${had !== has && html`<small>permissions ${had} ${had && has && '→'} ${has}</small>`}
     </div>
   </li>`;
@@ -60,11 +56,11 @@ export function Change({ name, close }) {
   if (!row) return html`<${Panel} title=${`Change ${name}`} close=${close}>
     <${Said} error=${error} isComplete=${isComplete} nothing="This change is not there any more." />
   <//>`;
-  const client = fieldsOf(row.peer);
-  const starter = fieldsOf(row.started_by);
+  const client = row.process ?? {};
+  const starter = row.started_by ?? {};
   const changes = row.changes ?? [];
-  return html`<${Panel} title=${`${row.who} ${row.vm}`} close=${close}>
-    <p class=${row.conflicts_with ? 'cause' : ''}>${row.what}</p>
+  return html`<${Panel} title=${[row.author, row.vm_label].filter(Boolean).join(' ')} close=${close}>
+    <p class=${row.conflicts_with ? 'cause' : ''}>${row.description}</p>
     <dl>
       <dt>When</dt><dd>${date(Date.parse(row.time))} ${clock(Date.parse(row.time))}</dd>
       <dt>Seq</dt><dd>${row.seq}</dd>
@@ -72,13 +68,13 @@ export function Change({ name, close }) {
         ${client.command}, process ${client.pid}
         ${starter.command && ` started by ${starter.command}`}
         ${starter.unit && ` in ${starter.unit}`}
-        ${starter.login && ` for ${starter.login}`}
+        ${Number.isInteger(starter.login_uid) && ` for ${starter.login_uid}`}
       </dd>`}
       ${row.conflicts_with && html`<dt>Failed</dt><dd>
         <a href=${to('conflicts', { conflict: row.seq })}>another change came first</a></dd>`}
     </dl>
     <p class="links">
-      ${client.pid && html`<a href=${to('log', { by: client.pid })}>All that this process did</a>`}
+      ${client.pid > 0 && html`<a href=${to('log', { by: client.pid })}>All that this process did</a>`}
       <a href=${to('tree', { at: row.seq - 1, path: row.paths?.[0] })}>The tree before it</a>
     </p>
     <ul class="nodes">

@@ -9,7 +9,7 @@ const rowHeight = 30;
 const mainX = 12;
 const branchX = 36;
 
-const textOf = (row) => `${row.who} ${row.what}`.trim();
+const textOf = (row) => `${row.author ?? ''} ${row.description}`.trim();
 
 /// From top to bottom: the moment at which it began, what it did, what others did, and its end.
 function stepsOf(conflict, changes, others, cause) {
@@ -17,7 +17,7 @@ function stepsOf(conflict, changes, others, cause) {
   const isListed = others.some((row) => row.seq === seq);
   const meanwhile = [...(isListed || !cause ? [] : [cause]), ...[...others].reverse()];
   return [
-    { at: mainX, text: `The transaction of ${conflict.who} begins`, seq: conflict.base_seq, isFork: true },
+    { at: mainX, text: `The transaction of ${conflict.author} begins`, seq: conflict.base_seq, isFork: true },
     { at: branchX, text: `${request} ${path}` },
     ...changes.map((change) => ({
       at: branchX,
@@ -67,7 +67,7 @@ export function Conflicts({ route, conflicts: { rows, error, isComplete } }) {
       return html`<section key=${row.commit} class=${isOpen ? 'open' : ''}>
         <a data-row href=${to('conflicts', { conflict: isOpen ? 0 : row.seq })} aria-expanded=${isOpen}>
           <time>${date(Date.parse(row.time))} ${clock(Date.parse(row.time))}</time>
-          <b>${row.who}</b> failed, because
+          <b>${row.author}</b> failed, because
           ${row.conflicts_with?.path ? html` <span class="path">${row.conflicts_with.path}</span> changed` : ' another change came first'}
         </a>
         ${isOpen && row.conflicts_with && html`<${Branches} conflict=${row} />`}

@@ -12,10 +12,10 @@ export function Hosts() {
     ${(error || rows.length === 0) && html`<${Said} error=${error} isComplete=${isComplete} nothing="No host tells of a VM." />`}
     ${rows.length > 0 && html`<table>
       <thead><tr><th>VM</th><th>Host</th><th>Domain</th><th>Since</th><th>UUID</th></tr></thead>
-      <tbody>${rows.map((row) => html`<tr key=${row.host + row.uuid} class=${row['also-on'] ? 'bad' : ''}>
-        <td><b data-row tabindex="0">${row.name}</b>${row['also-on'] && html` <small>▲ runs on ${row['also-on'].join(' and ')}, too</small>`}</td>
-        <td>${row.host}${!row.live && html` <small>silent</small>`}</td>
-        <td>dom${row.domid}</td><td>${moment(row.since)}</td><td><small>${row.uuid}</small></td>
+      <tbody>${rows.map((row) => html`<tr key=${row.host + row.uuid} class=${row.duplicate_hosts.length > 0 ? 'bad' : ''}>
+        <td><b data-row tabindex="0">${row.vm}</b>${row.duplicate_hosts.length > 0 && html` <small>▲ runs on ${row.duplicate_hosts.join(' and ')}, too</small>`}</td>
+        <td>${row.host}${!row.host_reachable && html` <small>silent</small>`}</td>
+        <td>dom${row.domid}</td><td>${moment(row.start_time)}</td><td><small>${row.uuid}</small></td>
       </tr>`)}</tbody>
     </table>`}
   </div>`;

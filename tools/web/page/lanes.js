@@ -2,14 +2,14 @@
 
 /// The life as other questions name it: dom7#161, or dom7@TIME where no domain was introduced.
 export const keyOf = (life) =>
-  life.incarnation === null ? `dom${life.domid}@${life.from}` : `dom${life.domid}#${life.incarnation}`;
+  life.incarnation === null ? `dom${life.domid}@${life.start_time}` : `dom${life.domid}#${life.incarnation}`;
 export const labelOf = (life) => life.vm || `dom${life.domid}`;
 
 /// {from, to} in ms that shows the newest lives well: all of them, unless a few old ones would make the
 /// others too small to see.
 export function usualRange(lives) {
-  const begins = lives.slice(0, 40).map((life) => Date.parse(life.from)).sort((a, b) => b - a);
-  const end = Math.max(...lives.map((life) => Date.parse(life.known_until)));
+  const begins = lives.slice(0, 40).map((life) => Date.parse(life.start_time)).sort((a, b) => b - a);
+  const end = Math.max(...lives.map((life) => Date.parse(life.as_of_time)));
   const most = end - begins[Math.floor((begins.length - 1) * 0.8)];
   const all = end - begins.at(-1);
   const span = Math.max(all > 4 * most ? most : all, 1000);
@@ -28,15 +28,15 @@ function bar(range, kind, from, to) {
 
 /// The bars of a device: starting, connected, failed, waiting, or of no matter.
 export function barsOf(range, life, device) {
-  const end = Date.parse(device.to ?? life.to ?? life.known_until);
-  const from = Date.parse(device.from ?? life.from);
-  if (device.outcome === 'not-needed') return [bar(range, 'idle', from, end)].filter(Boolean);
-  if (device.outcome === 'did-not-get-that-far') return [bar(range, 'stopped', from, end)].filter(Boolean);
+  const end = Date.parse(device.end_time ?? life.end_time ?? life.as_of_time);
+  const from = Date.parse(device.start_time ?? life.start_time);
+  if (device.outcome === 'not_needed') return [bar(range, 'idle', from, end)].filter(Boolean);
+  if (device.outcome === 'not_reached') return [bar(range, 'stopped', from, end)].filter(Boolean);
   const hasFailed = device.outcome === 'failed';
-  const bad = hasFailed && life.cause?.may_still_come ? 'starting' : 'failed';
-  if (device.connected_after_us === null) return [bar(range, hasFailed ? bad : 'idle', from, end)].filter(Boolean);
-  const connected = from + device.connected_after_us / 1000;
-  const lost = hasFailed ? Math.max(connected, Date.parse(life.cause.since)) : end;
+  const bad = hasFailed && life.cause?.pending ? 'starting' : 'failed';
+  if (device.connect_duration_us === null) return [bar(range, hasFailed ? bad : 'idle', from, end)].filter(Boolean);
+  const connected = from + device.connect_duration_us / 1000;
+  const lost = hasFailed ? Math.max(connected, Date.parse(life.cause.start_time)) : end;
   return [
     bar(range, 'starting', from, connected),
     bar(range, 'connected', connected, lost),
@@ -45,7 +45,7 @@ export function barsOf(range, life, device) {
 }
 
 export const barOfLife = (range, life) =>
-  bar(range, 'alive', Date.parse(life.from), Date.parse(life.to ?? life.known_until));
+  bar(range, 'alive', Date.parse(life.start_time), Date.parse(life.end_time ?? life.as_of_time));
 
 /// Where a text goes that belongs to these bars: behind them, before them, or where neither has room, in
 /// them.

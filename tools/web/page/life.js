@@ -10,22 +10,22 @@ const words = {
   connected: 'connected',
   failed: 'not connected',
   removed: 'removed',
-  'not-needed': 'not connected, and the guest starts without it',
-  'did-not-get-that-far': 'did not get that far',
+  not_needed: 'not connected, and the guest starts without it',
+  not_reached: 'did not get that far',
 };
 
 function Cause({ cause }) {
   return html`<p class="cause">
-    ${cause.text}${cause.may_still_come && ' (so far: it may still come)'}
+    ${cause.message}${cause.pending && ' (so far: it may still come)'}
   </p>`;
 }
 
 function Device({ device, cause, isOpen, route }) {
   const name = `${device.class} ${device.id}`;
   const isCause = cause?.device === name;
-  const after = device.connected_after_us;
+  const after = device.connect_duration_us;
   const isSlow = (step) =>
-    step.usual_us !== null && step.took_us > 3 * step.usual_us && step.took_us > step.usual_us + 500_000;
+    step.median_us !== null && step.duration_us > 3 * step.median_us && step.duration_us > step.median_us + 500_000;
   return html`<details class="device" open=${isOpen || isCause}>
     <summary>
       <b>${name}</b> <span class=${device.outcome}>${words[device.outcome]}</span>
@@ -35,9 +35,9 @@ function Device({ device, cause, isOpen, route }) {
     <ol class="steps">
       ${device.steps.map((step, i) => html`<li class=${isSlow(step) ? 'slow' : ''}>
         <time>${clock(Date.parse(step.time))}</time>
-        <span class="took">${i > 0 && `+${duration(step.took_us / 1000)}`}</span>
-        <a href=${to(route.view, { ...route.fields, change: step.seq })}>${step.what}</a>
-        <small>${step.who}${isSlow(step) && `, usually ${duration(step.usual_us / 1000)}`}</small>
+        <span class="took">${i > 0 && `+${duration(step.duration_us / 1000)}`}</span>
+        <a href=${to(route.view, { ...route.fields, change: step.seq })}>${step.description}</a>
+        <small>${step.author}${isSlow(step) && `, usually ${duration(step.median_us / 1000)}`}</small>
       </li>`)}
     </ol>
   </details>`;
@@ -50,8 +50,8 @@ function Difference({ good, bad }) {
   return html`<ul class="nodes">
     ${rows.map((row) => html`<li>${row.path}
       <div>
-        ${row.old_value !== undefined && html`<del><q>${row.old_value}</q></del>`}
-        ${row.new_value !== undefined && html`<ins><q>${row.new_value}</q></ins>`}
+        ${row.old_value !== null && html`<del><q>${row.old_value}</q></del>`}
+        ${row.new_value !== null && html`<ins><q>${row.new_value}</q></ins>`}
       </div></li>`)}
   </ul>`;
 }
@@ -70,8 +70,8 @@ function Comparison({ good, bad }) {
 function goodOne(lives, life) {
   const classes = (each) => each.devices.map((device) => device.class).sort().join();
   const distance = (each) =>
-    Math.abs(Date.parse(each.from) - Date.parse(life.from)) + (classes(each) === classes(life) ? 0 : 1e15);
-  const good = lives.filter((each) => each.connected && each.devices.length > 0);
+    Math.abs(Date.parse(each.start_time) - Date.parse(life.start_time)) + (classes(each) === classes(life) ? 0 : 1e15);
+  const good = lives.filter((each) => each.healthy && each.devices.length > 0);
   const best = good.sort((a, b) => distance(a) - distance(b))[0];
   return best && { key: keyOf(best), label: labelOf(best) };
 }
@@ -81,19 +81,19 @@ export function Life({ vm, device, route, close, lives, left }) {
   const { rows, error, isComplete } = useAnswer('why', { vm });
   const [life] = rows;
   // What a toolstack removes after a crash is of no interest.
-  const crash = life?.shutdown === 'crash' ? life.shutdown_time : '';
+  const crash = life?.shutdown_reason === 'crash' ? life.shutdown_time : '';
   const last = useAnswer(life ? 'log' : null, { vm, until: crash, limit: 15 });
   if (!life) return html`<${Panel} title=${vm} close=${close}>
     <${Said} error=${error} isComplete=${isComplete} nothing="History does not know this VM any more." />
   <//>`;
-  const from = Date.parse(life.from);
-  const end = Date.parse(life.to ?? life.known_until);
+  const from = Date.parse(life.start_time);
+  const end = Date.parse(life.end_time ?? life.as_of_time);
   const { cause } = life;
   const good = cause && goodOne(lives, life);
   return html`<${Panel} title=${`${labelOf(life)} = dom${life.domid}`} close=${close}>
     <p>
-      ${date(from)} ${clock(from)}, ${life.to ? `for ${duration(end - from)}` : `running for ${duration(end - from)}`}
-      ${life.shutdown && html`<br />${life.shutdown === 'crash' ? 'Crashed' : `Shutdown: ${life.shutdown}`}
+      ${date(from)} ${clock(from)}, ${life.end_time ? `for ${duration(end - from)}` : `running for ${duration(end - from)}`}
+      ${life.shutdown_reason && html`<br />${life.shutdown_reason === 'crash' ? 'Crashed' : `Shutdown: ${life.shutdown_reason}`}
         at ${clock(Date.parse(life.shutdown_time))}`}
     </p>
     ${cause && !cause.device && html`<${Cause} cause=${cause} />`}
@@ -110,7 +110,7 @@ export function Life({ vm, device, route, close, lives, left }) {
     <${Changes} rows=${last.rows} route=${route} />
     <p class="links">
       <a href=${to('log', { vm })}>All changes</a>
-      <a href=${to('tree', { path: `/local/domain/${life.domid}`, at: life.to && new Date(end - 1).toISOString() })}>Its nodes</a>
+      <a href=${to('tree', { path: `/local/domain/${life.domid}`, at: life.end_time && new Date(end - 1).toISOString() })}>Its nodes</a>
     </p>
   <//>`;
 }

@@ -15,9 +15,9 @@ const gap = 8;
 const filters = {
   __proto__: null, // an address may name anything
   '': { name: 'All', has: () => true },
-  failed: { name: 'Failed', has: (life) => !life.connected },
-  there: { name: 'There now', has: (life) => life.there },
-  left: { name: 'Leftovers', has: (life) => life.left.length > 0 },
+  failed: { name: 'Failed', has: (life) => !life.healthy },
+  there: { name: 'There now', has: (life) => life.exists },
+  left: { name: 'Leftovers', has: (life) => life.orphaned_paths.length > 0 },
 };
 
 const legend = { starting: 'starting', connected: 'connected', failed: 'failed', stopped: 'did not get that far' };
@@ -44,17 +44,17 @@ function DeviceLane({ life, device, range, route }) {
     <span class=${`names ${hasFailed ? 'bad' : ''}`}>${hasFailed && '▲ '}${name}</span>
     <span class="track">
       <${Bars} bars=${bars} />
-      ${isCause && html`<${Text} bars=${bars}>${life.cause.text}<//>`}
+      ${isCause && html`<${Text} bars=${bars}>${life.cause.message}<//>`}
     </span>
   </a>`;
 }
 
 /// How it ended, what it left, and that it writes very often.
 function remarksOf(life, writer) {
-  const left = life.left.length > 0 ? `left ${nodes(life.left.length)}` : '';
-  const noise = writer ? `writes up to ${writer.most_per_second} times a second` : '';
-  const cause = life.cause && !life.cause.device ? life.cause.text : '';
-  return [life.end, cause, left, noise].filter(Boolean).join(', ');
+  const left = life.orphaned_paths.length > 0 ? `left ${nodes(life.orphaned_paths.length)}` : '';
+  const noise = writer ? `writes up to ${writer.peak_per_second} times a second` : '';
+  const cause = life.cause && !life.cause.device ? life.cause.message : '';
+  return [life.state_description, cause, left, noise].filter(Boolean).join(', ');
 }
 
 function LifeLanes({ life, isSeen, top, range, route, writer }) {
@@ -64,7 +64,7 @@ function LifeLanes({ life, isSeen, top, range, route, writer }) {
   const isOpen = route.fields.vm === key && !route.fields.device;
   const bars = [barOfLife(range, life)].filter(Boolean);
   const remarks = remarksOf(life, writer);
-  const crash = life.shutdown === 'crash' ? Date.parse(life.shutdown_time) : NaN;
+  const crash = life.shutdown_reason === 'crash' ? Date.parse(life.shutdown_time) : NaN;
   return html`<section class="life" style=${{ top: `${top}px` }}>
     <a
       data-row
@@ -158,7 +158,7 @@ function Axis({ range, width, conflicts }) {
       if (at < free) return null;
       free = at + 15_000 / width;
       return html`<a key=${row.commit} class="conflict" style=${{ left: `${at}%` }} href=${to('conflicts', { conflict: row.seq })}
-        title=${`${clock(Date.parse(row.time))}: a transaction of ${row.who} failed`}>✕ EAGAIN ${row.who}</a>`;
+        title=${`${clock(Date.parse(row.time))}: a transaction of ${row.author} failed`}>✕ EAGAIN ${row.author}</a>`;
     })}
   </div></div>`;
 }
@@ -198,7 +198,7 @@ export function Lives({ route, conflicts }) {
   const { range, zoom, reset } = useRange(usual, element);
   const shown = lives.filter((filters[route.fields.show] ?? filters['']).has);
   const { tops, height } = useMemo(() => layOut(shown), [lives, route.fields.show]);
-  const noisy = new Map(writers.filter((row) => row.most_per_second >= 10).map((row) => [row.who, row]));
+  const noisy = new Map(writers.filter((row) => row.peak_per_second >= 10).map((row) => [row.author, row]));
   const selected = lives.find((life) => keyOf(life) === route.fields.vm);
   const hasMore = isComplete && lives.length === limit;
   useEffect(() => {
@@ -233,6 +233,6 @@ export function Lives({ route, conflicts }) {
     </div>
     ${route.fields.vm && html`<${Life}
       key=${route.fields.vm} vm=${route.fields.vm} device=${route.fields.device} route=${route}
-      close=${to('lives', { show: route.fields.show })} lives=${lives} left=${selected?.left} />`}
+      close=${to('lives', { show: route.fields.show })} lives=${lives} left=${selected?.orphaned_paths} />`}
   `;
 }

@@ -19,17 +19,17 @@ function Found({ title, question, route }) {
 function Vms({ text }) {
   const newest = useAnswer('lives', { limit: 40 });
   const { rows: called, error, isComplete } = useAnswer('lives', { vm: text, limit: 20 });
-  const isCalledSo = (life) => `${life.vm}/${life.domid} dom${life.domid}`.toLowerCase().includes(text.toLowerCase());
+  const isCalledSo = (life) => `${life.vm ?? ''}/${life.domid} dom${life.domid}`.toLowerCase().includes(text.toLowerCase());
   const lives = new Map([...newest.rows.filter(isCalledSo), ...called].map((life) => [keyOf(life), life]));
   const found = [...lives.values()];
   return html`<section>
     <h2>VMs</h2>
     ${found.length === 0 && html`<${Said} error=${error} isComplete=${isComplete && newest.isComplete}
       nothing="none has this whole name, and none of the newest 40 has it in its name" />`}
-    ${found.slice(0, 20).map((life) => html`<a key=${keyOf(life)} data-row class=${`found ${life.connected ? '' : 'bad'}`}
+    ${found.slice(0, 20).map((life) => html`<a key=${keyOf(life)} data-row class=${`found ${life.healthy ? '' : 'bad'}`}
       href=${to('lives', { vm: keyOf(life) })}>
       <b>${labelOf(life)}</b> <small>dom${life.domid}</small>${' '}
-      ${date(Date.parse(life.from))} ${clock(Date.parse(life.from), false)} ${life.end} ${life.cause?.text}</a>`)}
+      ${date(Date.parse(life.start_time))} ${clock(Date.parse(life.start_time), false)} ${life.state_description} ${life.cause?.message}</a>`)}
   </section>`;
 }
 

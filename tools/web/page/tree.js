@@ -35,7 +35,7 @@ function Children({ path, at, depth, opened, toggle, selected }) {
     return html`<li key=${row.path}>
       <div class=${`node ${row.path === selected ? 'open' : ''}`} style=${{ paddingLeft: `${depth * 16}px` }}
         ref=${row.path === selected ? reveal : null}>
-        ${row.children > 0
+        ${row.child_count > 0
           ? html`<button class="twisty" aria-expanded=${isOpen} aria-label=${`Nodes below ${nameOf(row.path)}`}
               onClick=${() => toggle(row.path)}>${isOpen ? '▾' : '▸'}</button>`
           : html`<span class="twisty" />`}
@@ -43,10 +43,10 @@ function Children({ path, at, depth, opened, toggle, selected }) {
           <b>${nameOf(row.path)}</b>
           ${row.value !== '' && html`<q>${row.value}</q>`}
           ${hasVms && html`<span class="vm">${names.get(`${row.path}/name`)}</span>`}
-          ${row.children > 0 && !isOpen && html`<small>${nodes(row.children)}</small>`}
+          ${row.child_count > 0 && !isOpen && html`<small>${nodes(row.child_count)}</small>`}
         </a>
       </div>
-      ${isOpen && row.children > 0 && html`<ul><${Children}
+      ${isOpen && row.child_count > 0 && html`<ul><${Children}
         path=${row.path} at=${at} depth=${depth + 1} opened=${opened} toggle=${toggle} selected=${selected} /></ul>`}
     </li>`;
   });

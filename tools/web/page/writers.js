@@ -12,15 +12,15 @@ const Choice = ({ name, choices, route }) => html`<nav>
 </nav>`;
 
 /// A VM that never stops costs its host. A toolstack that writes as much has made a VM.
-const isNoisy = (row) => row.most_per_second >= 10 && /^dom\d+$|\/\d+$/.test(row.who);
+const isNoisy = (row) => row.peak_per_second >= 10 && /^dom\d+$|\/\d+$/.test(row.author);
 /// "web1/7" and "kernel dom0" are VMs, and "xl[812]" is a process. The daemon is neither.
-const changesOf = ({ who, path }) =>
+const changesOf = ({ author: who, path }) =>
   to('log', who === 'daemon' ? { path } : { by: /\[(\d+)\]$/.exec(who)?.[1] ?? who.replace(/^kernel /, '') });
 
 export function Writers({ route }) {
   const { since = '', by = '' } = route.fields;
   const { rows, error, isComplete } = useAnswer('top', { by: by || 'who', since, limit: 100 });
-  const most = Math.max(1, ...rows.map((row) => row.changes));
+  const most = Math.max(1, ...rows.map((row) => row.change_count));
   const isByPath = by === 'path';
   return html`<div class="view writers">
     <div class="toolbar">
@@ -31,11 +31,11 @@ export function Writers({ route }) {
     ${rows.length > 0 && html`<table>
       <thead><tr><th>${isByPath ? 'Path' : 'Who'}</th><th class="number">Changes</th><th class="number">Peak per second</th>
         <th>${isByPath ? 'Mostly by' : 'Mostly'}</th></tr></thead>
-      <tbody>${rows.map((row) => html`<tr key=${row.who + row.path}>
-        <td><a data-row href=${isByPath ? to('tree', { path: row.path }) : changesOf(row)}>${isByPath ? row.path : row.who}</a></td>
-        <td class="number"><i class="share" style=${{ width: `${(45 * row.changes) / most}%` }} />${row.changes}</td>
-        <td class=${`number ${isNoisy(row) ? 'much' : ''}`}>${row.most_per_second}</td>
-        <td>${isByPath ? row.who : html`<a href=${to('tree', { path: row.path })}>${row.path}</a>`}</td>
+      <tbody>${rows.map((row) => html`<tr key=${row.author + row.path}>
+        <td><a data-row href=${isByPath ? to('tree', { path: row.path }) : changesOf(row)}>${isByPath ? row.path : row.author}</a></td>
+        <td class="number"><i class="share" style=${{ width: `${(45 * row.change_count) / most}%` }} />${row.change_count}</td>
+        <td class=${`number ${isNoisy(row) ? 'much' : ''}`}>${row.peak_per_second}</td>
+        <td>${isByPath ? row.author : html`<a href=${to('tree', { path: row.path })}>${row.path}</a>`}</td>
       </tr>`)}</tbody>
     </table>`}
   </div>`;
