@@ -74,7 +74,7 @@ void print_json(const Row& row) {
                          {"host_reachable", age <= kSilentAfter},
                          {"state", state_name(writer.state)},
                          {"last_seen_time", time(writer.time)},
-                         {"vm_count", row.vms},
+                         {"vms", row.vms},
                          {"seq", writer.seq},
                          {"term", writer.epoch},
                          {"xenstore_version", tools::or_null(row.xenstore.version)},

@@ -117,7 +117,7 @@ tools::Json vm_json(const VmEntry& vm, const FleetHost& host,
           {"domid", vm.domid},
           {"start_time", parse_clock(vm.since) ? tools::Json(vm.since) : tools::Json()},
           {"duplicate_hosts", other_hosts},
-          {"nodes", vm.nodes},
+          {"values", vm.nodes},
           {"removed", false}};
 }
 

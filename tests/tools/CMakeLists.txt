@@ -51,6 +51,8 @@ if(TARGET vxenstored)
   add_test(NAME promtool_checks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/promtool_checks
     $<TARGET_FILE:vxs> $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxs_health_test>)
   set_tests_properties(promtool_checks PROPERTIES SKIP_RETURN_CODE 77)
+  add_test(NAME json_schema COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/json_schema_test.py)
+  set_tests_properties(json_schema PROPERTIES TIMEOUT 600 ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
   # What a newcomer runs first, but for what it installs and builds.
   add_test(NAME quickstart COMMAND ${CMAKE_SOURCE_DIR}/tools/quickstart --exit --built ${CMAKE_BINARY_DIR})
   set_tests_properties(quickstart PROPERTIES TIMEOUT 600)

@@ -180,7 +180,7 @@ TEST_F(ConflictsTest, FiltersAndJson) {
   ASSERT_EQ(all.size(), 1u);
   EXPECT_EQ(all[0]["seq"], 10);
   EXPECT_EQ(all[0]["domid"], 5);
-  EXPECT_EQ(all[0]["transaction_id"], 8);
+  EXPECT_EQ(all[0]["transaction"], 8);
   EXPECT_EQ(all[0]["paths"], nlohmann::json({"/tool/third"}));
   EXPECT_EQ(
       all[0]["conflicts_with"],

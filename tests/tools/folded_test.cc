@@ -73,7 +73,7 @@ TEST_F(VxsFoldedTest, LogGivesOneObjectForEachSeq) {
   EXPECT_EQ(all[3]["domid"], 4);
   EXPECT_EQ(all[3]["op"], "write");
   EXPECT_EQ(all[3]["paths"], json::array({"/b"}));
-  EXPECT_EQ(all[3]["connection_id"], 17);
+  EXPECT_EQ(all[3]["connection"], 17);
   EXPECT_EQ(all[3]["squashed"]["first_seq"], 2);
   EXPECT_EQ(all[3]["squashed"]["last_seq"], 5);
   EXPECT_EQ(all[3]["requests"], json::array({"write /b 0→1"}));
@@ -235,6 +235,7 @@ TEST_F(VxsSummaryTest, EachNodeOfASummaryIsALineOfItsOwn) {
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "--since", "7"}).out)),
             (std::vector<Seq>{10, 9, 11, 8}));
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "/g"}).out)), (std::vector<Seq>{9, 8}));
+  EXPECT_TRUE(objects(vxs({"--json", "log", "/g"}).out).at(0).at("aggregated").is_object());
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "/a"}).out)), (std::vector<Seq>{11, 6, 4, 2, 1}));
   EXPECT_THAT(vxs({"log", "/h"}).out, HasSubstr("dom7 create /h <left out> 1 bytes "));
 }

@@ -72,8 +72,8 @@ TEST_F(LogTest, JsonHasEveryKeyOfTheContract) {
   const auto all = objects(vxs({"log", "--json"}).out);
   ASSERT_EQ(all.size(), 10u);
   for (const auto& object : all) {
-    for (const char* key : {"seq", "commit", "time", "domid", "connection_id", "op", "paths",
-                            "transaction_id", "conflicts_with"}) {
+    for (const char* key : {"seq", "commit", "time", "domid", "connection", "op", "paths",
+                            "transaction", "conflicts_with"}) {
       EXPECT_TRUE(object.contains(key)) << key << " in " << object;
     }
   }
@@ -83,10 +83,10 @@ TEST_F(LogTest, JsonHasEveryKeyOfTheContract) {
   EXPECT_EQ(merged["merge_commit"], history_.merge.hex());
   EXPECT_EQ(merged["time"], "2023-11-14T22:14:50Z");
   EXPECT_EQ(merged["domid"], 5);
-  EXPECT_EQ(merged["connection_id"], 21);
+  EXPECT_EQ(merged["connection"], 21);
   EXPECT_EQ(merged["op"], "write");
   EXPECT_EQ(merged["paths"], nlohmann::json({"/local/domain/5/data"}));
-  EXPECT_EQ(merged["transaction_id"], 7);
+  EXPECT_EQ(merged["transaction"], 7);
   EXPECT_EQ(merged["conflicts_with"], nullptr);
   EXPECT_EQ(all[3]["op"], "split");
   EXPECT_EQ(all[3]["seq"], nullptr);

@@ -182,8 +182,8 @@ TEST_F(StockToOurs, H8_TreeGuestsAndWatchesOfTheStockDaemonGoOnWithOurs) {
   ASSERT_EQ(run.exit_code, 0) << run.out << run.err;
   const auto json = nlohmann::json::parse(run.out);
   EXPECT_EQ(json["stream_version"], 1);
-  EXPECT_EQ(json["ring_count"], 3);
-  EXPECT_EQ(json["watch_count"], 2);
+  EXPECT_EQ(json["rings"], 3);
+  EXPECT_EQ(json["watches"], 2);
   EXPECT_EQ(json["notes"], nlohmann::json({"1 socket connections end here"})) << run.out;
 
   ours_->restart();

@@ -45,7 +45,7 @@ Json loss_json(const migration::Loss& loss) {
   const bool has_setting = loss.kind != Kind::kWatch && loss.kind != Kind::kDomain;
   Json json{{"kind", migration::loss_name(loss.kind)},
             {"domid", or_null(loss.domid)},
-            {"connection_id", loss.connection == 0 ? Json() : Json(loss.connection)},
+            {"connection", loss.connection == 0 ? Json() : Json(loss.connection)},
             {"path", is_watch ? Json(loss.name) : Json()}};
   add_bytes(json, "token", is_watch ? std::optional<std::string_view>(loss.token) : std::nullopt);
   json["quota"] = is_quota ? Json(loss.name) : Json();
@@ -62,10 +62,10 @@ void print(Context& context, const ExportOptions& options, Seq seq,
     context.out.write(json_line("export", {{"file", options.file},
                                            {"stream_version", options.version},
                                            {"seq", seq},
-                                           {"node_count", exported.nodes},
-                                           {"ring_count", exported.connections},
-                                           {"watch_count", exported.watches},
-                                           {"domain_count", exported.domains},
+                                           {"nodes", exported.nodes},
+                                           {"rings", exported.connections},
+                                           {"watches", exported.watches},
+                                           {"domains", exported.domains},
                                            {"losses", std::move(losses)}}));
     return;
   }

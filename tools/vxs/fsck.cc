@@ -43,10 +43,10 @@ class Findings {
   [[nodiscard]] int finish(const reader::CheckCounts& counts) {
     if (context_.json()) {
       context_.out.write(json_line("fsck_summary", {{"problem_count", findings_},
-                                                    {"commit_count", counts.commits},
-                                                    {"failed_transaction_count", counts.failed},
-                                                    {"tree_count", counts.trees},
-                                                    {"blob_count", counts.blobs}}));
+                                                    {"commits", counts.commits},
+                                                    {"failed_transactions", counts.failed},
+                                                    {"trees", counts.trees},
+                                                    {"blobs", counts.blobs}}));
     } else {
       if (findings_ > kMaxPrinted) note(fmt::format("... and {} more", findings_ - kMaxPrinted));
       note(fmt::format("history: {} commits, {} failed transactions, {} trees, {} values: {}",

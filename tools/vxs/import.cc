@@ -93,10 +93,10 @@ void print(Context& context, const std::string& directory, const migration::Impo
   if (context.json()) {
     context.out.write(json_line("import", {{"journal_dir", directory},
                                            {"stream_version", version},
-                                           {"node_count", imported.nodes},
-                                           {"ring_count", imported.connections.size()},
-                                           {"watch_count", imported.watches},
-                                           {"domain_count", imported.system.domains.size()},
+                                           {"nodes", imported.nodes},
+                                           {"rings", imported.connections.size()},
+                                           {"watches", imported.watches},
+                                           {"domains", imported.system.domains.size()},
                                            {"notes", imported.notes}}));
     return;
   }

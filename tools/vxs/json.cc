@@ -6,7 +6,7 @@
 namespace vxs::tools {
 namespace {
 
-/// See COMPATIBILITY in vxs-json(5) for the changes that require a new version.
+/// See COMPATIBILITY POLICY in vxs-json(5) for the changes that require a new version.
 constexpr std::string_view kSchemaVersion = "v1";
 
 constexpr std::string_view kBase64Digits =

@@ -128,9 +128,9 @@ Json cause_json(const Diagnosis& diagnosis) {
 
 Json device_json(const Device& device, const Diagnosis& diagnosis) {
   Json json;
-  add_bytes(json, "name", device.name());
   add_bytes(json, "class", device.device_class);
   add_bytes(json, "id", device.id);
+  add_bytes(json, "name", device.name());
   json["outcome"] = outcome_of(device, diagnosis);
   const auto time = [](const diagnosis::Step& step) {
     return Json(store::reader::format_utc_time(step.mark.time_us));
@@ -139,6 +139,7 @@ Json device_json(const Device& device, const Diagnosis& diagnosis) {
   json["start_time"] = device.steps.empty() ? Json() : time(device.steps.front());
   json["end_time"] = is_removed ? time(device.steps.back()) : Json();
   json["connect_duration_us"] = or_null(device.connected_us);
+  json["steps"] = nullptr;
   return json;
 }
 

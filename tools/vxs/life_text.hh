@@ -41,7 +41,7 @@ namespace vxs::tools {
 [[nodiscard]] Json life_json(const diagnosis::Life& life);
 /// Returns a "cause" object, or null if nothing failed.
 [[nodiscard]] Json cause_json(const diagnosis::Diagnosis& diagnosis);
-/// Returns a "device" object without "steps".
+/// Returns a "device" object in which "steps" is null.
 [[nodiscard]] Json device_json(const diagnosis::Device& device,
                                const diagnosis::Diagnosis& diagnosis);
 
