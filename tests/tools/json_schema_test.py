@@ -30,13 +30,13 @@ REPLICATE = BUILD / "replication/vxenstored-replicate"
 TIMEOUT = 60  # seconds
 XS_WATCH, XS_WRITE, XS_WATCH_EVENT = 4, 11, 15
 
-# Command lines of the commands that are not a single word.
+# Command lines by name. Any other name is the command itself.
 COMMANDS = {
-    "vms": ["lives"],
-    "pin add": ["pin"],
-    "pin list": ["pins"],
-    "mirror": ["copy"],
-    "export v1": ["export", "--version", "1"],
+    "vms": ["vms"],
+    "pin add": ["pin", "add"],
+    "pin list": ["pin", "list"],
+    "mirror": ["mirror"],
+    "export v1": ["export", "--stream-version", "1"],
 }
 
 FORMATS = jsonschema.FormatChecker(formats=())
