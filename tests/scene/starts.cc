@@ -201,16 +201,16 @@ Played boots_slowly(Host& host, std::uint32_t domid) {
 }  // namespace
 
 std::vector<Start> failing_starts() {
-  return {{"hang1", "hotplug-hung", "vif0", "vif-bridge", script_hangs},
-          {"bridge1", "hotplug-error", "vif0", "vmnet7", bridge_missing},
-          {"image1", "no-image", "xvda", "/srv/image1.img", image_missing},
-          {"silent1", "frontend-silent", "vif0", "never responded", guest_silent},
-          {"dead1", "toolstack-died", "vif0", "xl[", toolstack_dies},
-          {"reused1", "left-over", "vif0", "earlier dom", domid_reused},
-          {"module1", "backend-absent", "vif0", "xen-netback", module_absent},
-          {"stuck1", "frontend-stuck", "vif0", "Closed", front_end_stuck},
-          {"perms1", "no-permission", "vif0", "fix-perms[", permissions_wrong},
-          {"crash1", "guest-crashed", "xvda", "crash", guest_crashes}};
+  return {{"hang1", "hotplug_timeout", "vif0", "vif-bridge", script_hangs},
+          {"bridge1", "hotplug_error", "vif0", "vmnet7", bridge_missing},
+          {"image1", "image_missing", "xvda", "/srv/image1.img", image_missing},
+          {"silent1", "frontend_timeout", "vif0", "never responded", guest_silent},
+          {"dead1", "toolstack_exited", "vif0", "xl[", toolstack_dies},
+          {"reused1", "orphaned_nodes", "vif0", "earlier dom", domid_reused},
+          {"module1", "backend_missing", "vif0", "xen-netback", module_absent},
+          {"stuck1", "frontend_stuck", "vif0", "Closed", front_end_stuck},
+          {"perms1", "permission_denied", "vif0", "fix-perms[", permissions_wrong},
+          {"crash1", "guest_crashed", "xvda", "crash", guest_crashes}};
 }
 
 std::vector<Start> healthy_starts() {

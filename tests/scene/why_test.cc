@@ -29,7 +29,7 @@ class Why : public ::testing::Test {
     const auto json = nlohmann::json::parse(outcome.out, nullptr, false);
     ASSERT_TRUE(json.is_object()) << outcome.out;
     EXPECT_EQ(json["vm"], start.vm);
-    EXPECT_EQ(json["connected"], is_healthy);
+    EXPECT_EQ(json["healthy"], is_healthy);
     const std::string verdict = text.out.substr(0, text.out.find('\n'));
     EXPECT_THAT(verdict, StartsWith(start.vm + " (dom"));
     std::istringstream lines(text.out);
@@ -43,7 +43,7 @@ class Why : public ::testing::Test {
     }
     EXPECT_EQ(json["cause"]["kind"], start.cause);
     EXPECT_EQ(json["cause"]["device"], start.device);
-    EXPECT_NE(json["cause"]["text"].get<std::string>().find(start.text), std::string::npos);
+    EXPECT_NE(json["cause"]["message"].get<std::string>().find(start.text), std::string::npos);
     EXPECT_THAT(verdict, HasSubstr(start.device));
     EXPECT_NE(failed, std::string::npos);
     EXPECT_EQ(text.out.rfind("FAILED"), failed) << "one cause only";

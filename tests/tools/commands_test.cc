@@ -104,6 +104,7 @@ TEST_F(AtTest, JsonHasPathValueAndPermissions) {
   EXPECT_EQ(all[2]["permissions"], "n0,r5#1");
   const auto one = objects(vxs({"--json", "at", "5", "read", "/local/domain/5/data"}).out);
   EXPECT_EQ(one.at(0)["value_base64"], "YRtbMzFtcmVkAAoiXP8=");
+  EXPECT_THAT(one.at(0)["value"].get<std::string>(), testing::EndsWith("\\\uFFFD"));
 }
 
 TEST_F(AtTest, MomentsOutsideHistoryAreNotFound) {

@@ -80,7 +80,7 @@ TEST_F(LogTest, JsonHasEveryKeyOfTheContract) {
   const auto& merged = all[1];
   EXPECT_EQ(merged["seq"], 9);
   EXPECT_EQ(merged["commit"], history_.branch.hex());
-  EXPECT_EQ(merged["merge"], history_.merge.hex());
+  EXPECT_EQ(merged["merge_commit"], history_.merge.hex());
   EXPECT_EQ(merged["time"], "2023-11-14T22:14:50Z");
   EXPECT_EQ(merged["domid"], 5);
   EXPECT_EQ(merged["connection"], 21);
@@ -91,7 +91,9 @@ TEST_F(LogTest, JsonHasEveryKeyOfTheContract) {
   EXPECT_EQ(all[3]["op"], "split");
   EXPECT_EQ(all[3]["seq"], nullptr);
   EXPECT_EQ(all[9]["domid"], nullptr);
-  EXPECT_EQ(all[0]["peer"], "pid=812 uid=0 command=xenstore-write");
+  EXPECT_EQ(all[0]["process"]["pid"], 812);
+  EXPECT_EQ(all[0]["process"]["uid"], 0);
+  EXPECT_EQ(all[0]["process"]["command"], "xenstore-write");
 }
 
 TEST_F(LogTest, JsonListsAllPathsEvenWhereTheCommitDoesNot) {

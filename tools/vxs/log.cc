@@ -143,7 +143,7 @@ class Log {
         error_ = json.error();
         return;
       }
-      context_.out.write(json_line(*json));
+      context_.out.write(json_line("commit", *json));
     } else {
       if (options_.oneline) {
         const Seq seq = entry.commit.seq();

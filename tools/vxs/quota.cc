@@ -129,7 +129,7 @@ int run(Context& context, const QuotaOptions& options) {
     const std::string name =
         store && domain.limited ? read_domain_name(store->get(), domain.domid) : "";
     if (context.json()) {
-      context.out.write(json_line(json_of(domain, name)));
+      context.out.write(json_line("quota", json_of(domain, name)));
     } else {
       write_table(context.out, domain, name);
     }

@@ -115,7 +115,7 @@ int run(Context& context, const ShowOptions& options) {
   if (context.json()) {
     const auto json = entry_json(*repository, *entry, labels, true);
     if (!json) return report(context, json.error());
-    context.out.write(json_line(*json));
+    context.out.write(json_line("commit", *json));
     return kExitOk;
   }
   write_header(context.out, *entry, labels);

@@ -248,7 +248,7 @@ int run(Context& context, const StatusOptions& options) {
     json["history"] = history ? history_status_json(*history) : Json();
     json["history_error"] = history ? Json() : Json(history.error().message);
     json["replication"] = replicator ? replication_status_json(*replicator) : Json();
-    context.out.write(json_line(json));
+    context.out.write(json_line("status", json));
   } else if (options.all) {
     write_troubles(context.out, troubles, survey->denied.empty(), ~std::size_t{0});
     for (const auto& [name, lines] : parts()) write_part(context.out, name, lines);

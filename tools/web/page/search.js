@@ -26,10 +26,10 @@ function Vms({ text }) {
     <h2>VMs</h2>
     ${found.length === 0 && html`<${Said} error=${error} isComplete=${isComplete && newest.isComplete}
       nothing="No matches. Partial names are matched only against the 40 newest VMs." />`}
-    ${found.slice(0, 20).map((life) => html`<a key=${keyOf(life)} data-row class=${`found ${life.connected ? '' : 'bad'}`}
+    ${found.slice(0, 20).map((life) => html`<a key=${keyOf(life)} data-row class=${`found ${life.healthy ? '' : 'bad'}`}
       href=${to('timeline', { vm: keyOf(life) })}>
       <b>${labelOf(life)}</b>${' '}
-      ${date(Date.parse(life.from))} ${clock(Date.parse(life.from), false)} ${life.end} ${life.cause?.text}</a>`)}
+      ${date(Date.parse(life.start_time))} ${clock(Date.parse(life.start_time), false)} ${life.state_description} ${life.cause?.message}</a>`)}
   </section>`;
 }
 
