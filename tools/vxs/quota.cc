@@ -57,9 +57,9 @@ Json json_of(const DomainUse& domain, const std::string& name) {
   }
   Json json{{"domid", domain.domid}};
   if (name.empty()) {
-    json["name"] = nullptr;
+    json["vm"] = nullptr;
   } else {
-    add_bytes(json, "name", name);
+    add_bytes(json, "vm", name);
   }
   json["limited"] = domain.limited;
   json["throttled"] = domain.paused;
