@@ -52,7 +52,8 @@ void Checkpointer::ended(Seq seq, const store::IoResult<void>& result) {
   hooks_.done(seq, result);
 }
 
-/// What a thread throws ends the daemon.
+/// Like write(), but converts std::bad_alloc to ENOMEM, because an exception that escapes from the
+/// thread would terminate the daemon.
 store::IoResult<void> Checkpointer::try_to_write(const store::CheckpointMeta& meta) {
   try {
     return write(meta);
@@ -60,7 +61,7 @@ store::IoResult<void> Checkpointer::try_to_write(const store::CheckpointMeta& me
   }
   try {
     store::drop_checkpoint(env_, place_, meta.seq);
-  } catch (const std::bad_alloc&) {  // the next start removes it
+  } catch (const std::bad_alloc&) {  // the next start-up removes the partial file
   }
   return tl::unexpected(store::IoError{ENOMEM, "out of memory"});
 }

@@ -1,9 +1,9 @@
-// Writes checkpoints on a thread of their own, one at a time, from a snapshot that the main thread
-// pins meanwhile (docs/architecture.md, "Checkpoints and recovery").
+// Writes checkpoints on a background thread, one at a time, from a tree snapshot that the main
+// thread holds until the write ends (docs/architecture.md, "Checkpoints and recovery").
 //
-// A checkpoint is taken at the journal's last Seq, because only there the tree and the state beside
-// it belong together. The records up to that Seq may not be safe yet, so the file gets its final
-// name when they are.
+// A checkpoint is always taken at the journal's last sequence number, because that is the only
+// point at which the tree and the SystemState are consistent with each other. The records up to
+// that point may not be durable yet, so the file is renamed to its final name only once they are.
 #pragma once
 
 #include <condition_variable>
@@ -20,18 +20,19 @@
 
 namespace vxs::daemon {
 
-/// Main thread.
+/// Main thread only.
 class Checkpointer {
  public:
   struct Hooks {
     std::function<void(std::function<void()>)> post;  ///< runs a task on the main thread
-    /// Main thread: a checkpoint is complete, or could not be written.
+    /// Called on the main thread when a checkpoint has been written or has failed.
     std::function<void(Seq seq, const store::IoResult<void>& result)> done;
-    std::function<std::int64_t()> now_us;  ///< monotonic
+    std::function<std::int64_t()> now_us;  ///< monotonic time
   };
-  /// The pause after a checkpoint that could not be written, because each attempt costs a thread
-  /// and a line in the log. Also the pause after a daemon that died while it wrote one: if that
-  /// killed it, clients are served meanwhile, and a live update can bring a better program.
+  /// Delay before the next checkpoint after a failure, because each attempt costs a thread and a
+  /// log line. It also applies after the previous daemon crashed while writing a checkpoint: if the
+  /// checkpoint caused the crash, the delay lets the daemon serve clients and accept a live update
+  /// to a fixed binary.
   static constexpr std::int64_t kRestUs = 10'000'000;
 
   Checkpointer(store::Env& env, store::CheckpointPlace place, Hooks hooks);
@@ -40,18 +41,19 @@ class Checkpointer {
   Checkpointer& operator=(const Checkpointer&) = delete;
 
   [[nodiscard]] bool busy() const noexcept { return snapshot_.has_value(); }
-  /// True for a while after one failed, and after rest(): do not start() another.
+  /// True for kBackoffUs after a failure or a call to back_off(). Do not call start() meanwhile.
   [[nodiscard]] bool resting() const { return hooks_.now_us() < rests_until_us_; }
   void rest() { rests_until_us_ = hooks_.now_us() + kRestUs; }
-  /// Begins one of `tree`, the head, and the state beside it: both as after the journal's last
-  /// record, meta.seq. Where no thread can be had, done() says EAGAIN, and ENOMEM where the thread
-  /// has no memory. REQUIRES !busy().
+  /// Starts writing a checkpoint of `tree` and `system`, which must both reflect the journal's last
+  /// record, meta.seq. Hooks::done receives EAGAIN if the thread cannot be created and ENOMEM if it
+  /// runs out of memory. REQUIRES: !busy().
   void start(store::CheckpointMeta meta, const store::Tree& tree, const store::SystemState& system);
-  /// Everything up to `safe` is safe.
+  /// Reports that all records up to `durable` are durable, so that a checkpoint waiting for them
+  /// can be published.
   void progressed(Seq safe);
-  /// Writes one now, on the calling thread, after a running one has ended (dropped if it still
-  /// waits to become safe). The caller sees to it that meta.seq is the journal's last Seq, and
-  /// safe.
+  /// Writes a checkpoint synchronously. First waits for any background checkpoint, which is
+  /// discarded if its records have not been reported durable yet. REQUIRES: meta.seq is the
+  /// journal's last sequence number and is durable.
   [[nodiscard]] store::IoResult<void> write_now(const store::CheckpointMeta& meta,
                                                 const store::Tree& tree,
                                                 const store::SystemState& system);
@@ -68,9 +70,9 @@ class Checkpointer {
   store::Env& env_;
   const store::CheckpointPlace place_;
   Hooks hooks_;
-  std::optional<store::Tree> snapshot_;  ///< with system_: read by the thread while there is one
+  std::optional<store::Tree> snapshot_;  ///< the writer thread reads this and system_
   store::SystemState system_;
-  store::IoResult<void> outcome_;  ///< the thread's, until it posts that
+  store::IoResult<void> outcome_;  ///< owned by the writer thread until it posts its completion
   Seq seq_ = 0;
   std::int64_t rests_until_us_ = 0;
   std::mutex mutex_;

@@ -12,12 +12,14 @@
 namespace vxs::daemon {
 namespace {
 
-/// To replay so much takes some 10 ms of a restart, for which clients wait.
+/// Journal growth that triggers a checkpoint. Replaying this much adds about 10 ms to a restart,
+/// during which clients are blocked.
 constexpr std::uint64_t kBytes = 16U << 20;
 constexpr std::uint64_t kRecords = 8'192;
-/// One more record for so many nodes, because a larger tree takes longer to write.
+/// The record threshold grows by one for every 8 nodes, because a larger tree takes longer to
+/// write.
 constexpr std::uint64_t kNodesPerRecord = 8;
-/// Each start leaves a segment.
+/// Every restart adds a segment, so frequent restarts also trigger a checkpoint.
 constexpr std::size_t kSegments = 32;
 
 }  // namespace
@@ -70,7 +72,7 @@ bool Checkpoints::frees_room() const {
   const std::uint64_t budget = world_.config.journal_budget_bytes;
   const bool is_waited_for = journal.failing() || world_.server.admission().waits_for_room();
   if (!is_waited_for && journal.bytes() <= budget / 2) return false;
-  // While the journal takes no records there will never be more.
+  // A blocked journal cannot grow to the byte threshold, so any uncovered record is enough then.
   const bool frees_enough = journal.bytes_since_checkpoint() > kBytes / 8 ||
                             (is_waited_for && journal.last_seq() > newest_);
   return frees_enough && (journal.bytes() > budget / 8 * 7 || !world_.history_needs(newest_ + 1));
@@ -99,7 +101,7 @@ void Checkpoints::ended(Seq seq, const store::IoResult<void>& result) {
         seq, result.error().what);
     return;
   }
-  // The open segment cannot be removed, however little room it has left.
+  // The open segment cannot be removed even if it is almost full, so start a new one.
   if (world_.server.admission().waits_for_room() && world_.journal.append_is_durable() &&
       world_.journal.last_seq() == seq) {
     (void)world_.journal.begin_anew();

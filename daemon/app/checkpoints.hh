@@ -1,5 +1,5 @@
-// Decides when a checkpoint is written (docs/architecture.md, "Checkpoints and recovery"). The
-// Checkpointer does it.
+// Decides when to write a checkpoint and uses a Checkpointer to write it (docs/architecture.md,
+// "Checkpoints and recovery").
 #pragma once
 
 #include <cstddef>
@@ -16,40 +16,43 @@
 
 namespace vxs::daemon {
 
-/// Beside the segments, or in the state directory if there is no room and that is on another file
-/// system.
+/// Returns where checkpoints are stored: in the journal directory, with the state directory as a
+/// fallback for low disk space if it is on a different file system.
 [[nodiscard]] store::CheckpointPlace checkpoint_place(const config::Config& config);
 
-/// Main thread.
+/// Main thread only.
 class Checkpoints {
  public:
-  /// All of them outlive this object.
+  /// The referenced objects must outlive the scheduler.
   struct World {
     const config::Config& config;
     store::Env& env;
     EventLoop& loop;
     Server& server;
     store::Journal& journal;
-    std::function<void(Seq)> written;  ///< a checkpoint covers all records up to this one
-    /// History moves and does not have this record yet: its segment stays.
+    /// Called when a new checkpoint covers all records up to the given one.
+    std::function<void(Seq)> written;
+    /// Returns true if the history is making progress but does not contain the given record yet, so
+    /// that the record's segment cannot be removed.
     std::function<bool(Seq)> history_needs;
   };
-  /// `run` holds the boot id, the number and the history mark of this run.
+  /// `base_meta` holds the boot ID, start number and history mark of this run of the daemon.
   Checkpoints(World world, store::CheckpointMeta run, const store::RecoveryReport& report);
 
-  /// True while one is written.
+  /// True while a checkpoint is being written.
   [[nodiscard]] bool busy() const noexcept { return checkpointer_.busy(); }
   void start_if_due();
-  /// Begins one now. False: one could not be written a moment ago. REQUIRES !busy().
+  /// Starts a checkpoint now. Returns false while backing off after a failure. REQUIRES: !busy().
   bool start();
-  /// Records up to `seq` are safe, and the replies and events of them are in the outboxes. A start
-  /// does not replay what a checkpoint covers, so the checkpoint counts only from then on.
+  /// Reports that the records up to `seq` are durable and that their replies and watch events are
+  /// in the outboxes. A checkpoint must not be published earlier, because recovery does not replay
+  /// the records that it covers.
   void published(Seq seq) { checkpointer_.progressed(seq); }
 
-  /// Writes one on this thread. REQUIRES: all records are safe.
+  /// Writes a checkpoint synchronously. REQUIRES: all records are durable.
   [[nodiscard]] store::IoResult<void> write_now();
-  /// The last one of an orderly stop, with what guests' rings had on their way. REQUIRES: all
-  /// records are safe.
+  /// Writes the final checkpoint of a clean shutdown. `rings` is the serialised in-flight data of
+  /// the guests' rings. REQUIRES: all records are durable.
   [[nodiscard]] store::IoResult<void> write_last(std::string rings);
   [[nodiscard]] store::CheckpointMeta meta(Seq seq, bool clean_shutdown) const;
 
@@ -61,8 +64,9 @@ class Checkpoints {
   World world_;
   store::CheckpointMeta run_;
   Checkpointer checkpointer_;
-  Seq newest_;                ///< covered by the newest checkpoint
-  std::size_t old_segments_;  ///< of earlier starts, until a checkpoint of this one covers them
+  Seq newest_;  ///< sequence number of the newest checkpoint
+  /// Segments from earlier runs that no checkpoint of this run covers yet.
+  std::size_t old_segments_;
 };
 
 }  // namespace vxs::daemon

@@ -24,10 +24,10 @@
 namespace vxs::daemon {
 namespace {
 
-/// Bytes of a segment that a replicator copies.
+/// Maximum segment size if the journal is replicated.
 constexpr std::uint64_t kCopied = 1U << 20;
 
-/// "dom5 dom7", or "none". Only the first ones, because an answer has its limit.
+/// Returns "dom5 dom7", or "none". Long lists are truncated, because a reply has a size limit.
 std::string named(const std::vector<DomId>& domids) {
   constexpr std::size_t kNamed = 20;
   std::string text;
@@ -48,8 +48,8 @@ std::vector<store::DomainLife> lives_of(const store::SystemState& state) {
   return lives;
 }
 
-/// The lines of CONTROL vxs-status about rings that are not served. A guest's frozen ring is not
-/// included, because the guest caused that itself.
+/// Returns the CONTROL vxs-status lines about rings that are not being served. A guest's disabled
+/// ring is not reported, because the guest itself caused the violation.
 std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
                         const Domains& domains) {
   std::string text = "host-ring: ok\n";
@@ -77,8 +77,8 @@ std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
   return text;
 }
 
-/// The lines of CONTROL vxs-status about the connection slots that rings can use. Socket clients
-/// can occupy those slots too.
+/// Returns the CONTROL vxs-status lines about the connection slots available to rings. Socket
+/// clients can occupy the same slots.
 std::string ring_slot_status(const SessionArea& area) {
   const std::uint32_t below_limit =
       area.ring_limit() - std::min(area.ring_count(), area.ring_limit());
@@ -87,7 +87,8 @@ std::string ring_slot_status(const SessionArea& area) {
                      std::min(below_limit, area.slot_count() - area.open_count()));
 }
 
-/// CONTROL vxs-history: gives the history thread an order, or says how far one is.
+/// Implements CONTROL vxs-history: queues a command for the history thread, or reports the progress
+/// of a queued command.
 ControlResult order_history(HistoryThread* history, ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::Error::kInval);
   if (history == nullptr) return "refused history is disabled";
@@ -154,7 +155,7 @@ process::StartResult<std::unique_ptr<Daemon>> Daemon::create(const config::Confi
 
 process::StartResult<void> Daemon::open_xen(supervisor::Inheritance& inheritance, bool required) {
   XenHypervisor::Paths paths;
-  // In a split store --event names the port of the control domain's ring.
+  // In a split store, --event is the port of the control domain's ring instead.
   if (!is_split()) paths.port = config_.own_event;
   auto opened = XenHypervisor::open(std::move(paths), inheritance.take(kEventsName));
   if (!opened) {
@@ -195,7 +196,8 @@ process::StartResult<void> Daemon::recover_domains() {
   server_->recover(std::move(report.system), *now,
                    [this] { return rings_->attach_own(config_.store_domid); });
   const auto watching = rings_->watch_domains([this] {
-    // Skip the first call, which comes at once: resume_connections() scans when clients are back.
+    // Skip the initial call, which happens immediately. resume_connections() scans the domains once
+    // the clients have been restored.
     if (sockets_) server_->lifecycle().scan_now();
   });
   if (!watching) {
@@ -210,7 +212,7 @@ process::StartResult<void> Daemon::recover_domains() {
   return {};
 }
 
-// --- the beginning -----------------------------------------------------------
+// --- Start-up ----------------------------------------------------------------
 
 void Daemon::handle_signals() {
   const auto on = [this](int number, EventLoop::Callback callback) {
@@ -220,7 +222,8 @@ void Daemon::handle_signals() {
   on(SIGTERM, [this] { stopping_ = true; });
   on(SIGINT, [this] { stopping_ = true; });
   on(SIGHUP, [this] { hang_up(); });
-  // Operators send SIGUSR1 to oxenstored for a dump. By default it would end this process.
+  // Administrators send SIGUSR1 to oxenstored to get a dump. The default action would terminate
+  // this process.
   for (const int number : {SIGUSR1, SIGUSR2}) {
     on(number,
        [] { spdlog::info("ignoring SIGUSR1/SIGUSR2; use `vxs export` to dump the store"); });
@@ -230,7 +233,7 @@ void Daemon::handle_signals() {
 void Daemon::hang_up() {
   const std::string traced = trace_.file();
   hooks_.reload_configuration();
-  // If the configuration names another file, that one was opened just now.
+  // If the reload changed the trace file, the new file is already open.
   if (trace_.file() == traced && !trace_.reopen()) {
     spdlog::warn(
         "cannot reopen trace file {}; tracing is disabled. Use `xenstore-control logfile` to "
@@ -250,7 +253,7 @@ Reconfigured Daemon::configurable() {
           .history = history_.get()};
 }
 
-/// A disk that takes no trace is no reason to leave a host without its Xenstore.
+/// Failure is not fatal: the host needs Xenstore more than it needs the trace.
 void Daemon::open_trace() {
   if (!config_.trace_file.empty() && !trace_.set_file(config_.trace_file)) {
     spdlog::error(
@@ -271,10 +274,10 @@ process::StartResult<void> Daemon::recover() {
   options.directory = config_.journal_dir;
   options.durability = config_.durability;
   options.budget_bytes = config_.journal_budget_bytes;
-  // A segment counts whole from its beginning. So a small budget has small segments: otherwise the
-  // first one would look like a full journal.
+  // A segment counts at its full size as soon as it is created. Scale segments down with the size
+  // limit, or the first segment alone would make the journal appear full.
   options.segment_bytes = std::min(options.segment_bytes, config_.journal_budget_bytes / 16);
-  // Small segments, because a replicator keeps whole ones in etcd for each host.
+  // The replicator stores whole segments in etcd for each host, so keep them small.
   if (config_.journal_is_copied) options.segment_bytes = std::min(options.segment_bytes, kCopied);
   options.boot_id = boot_id();
   options.keep_after_reboot = config_.keep_after_reboot(hypervisor_ != nullptr);
@@ -285,7 +288,7 @@ process::StartResult<void> Daemon::recover() {
                      .clock = clock_,
                      .sessions = *sessions_,
                      .update = update_,
-                     .on_safe = [this] { loop_.post([] {}); }},  // wakes the loop for end_pass()
+                     .on_safe = [this] { loop_.post([] {}); }},  // wakes the loop to send replies
                     std::move(options));
   auto recovered = recovery.run();
   if (!recovered) return tl::unexpected(recovered.error());
@@ -294,7 +297,8 @@ process::StartResult<void> Daemon::recover() {
 }
 
 process::StartResult<void> Daemon::begin(StartTimes& times) {
-  // Before the pid is published, so that no signal ends the process in the middle of its start.
+  // Install the handlers before the pid is published, so that a signal cannot terminate the process
+  // partway through start-up.
   handle_signals();
   ServerOptions options;
   options.first_connection = recovered_.report.last_connection + 1;
@@ -304,7 +308,8 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
   options.watch_event_us =
       std::chrono::duration_cast<std::chrono::microseconds>(config_.watch_event_timeout).count();
   options.journal_budget_bytes = config_.journal_budget_bytes;
-  // If it fails again, the next start is a second later at least, and reads are served meanwhile.
+  // After repeated journal losses, wait a second before retrying the journal. This limits the
+  // restart rate if it fails again, and reads are served in the meantime.
   if (journal_loss_.former() && journal_loss_.former()->again) options.spare_journal_us = 1'000'000;
   server_ =
       std::make_unique<Server>(options, journal(), clock_, *recovered_.head, domains_, observer_,
@@ -326,7 +331,8 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
       store::CheckpointMeta{
           .boot_id = boot_id(), .starts = start_number(), .history = recovered_.history_mark},
       recovered_.report);
-  open_trace();  // after the accounts are made, so that recovered usage is not traced
+  // Open the trace after the server has built its accounts, so that recovered usage is not traced.
+  open_trace();
   restore_rings();
   const store::Tree& tree = recovered_.head->tree();
   const bool is_empty = tree.node_count() == 1 && tree.root().generation() == 0;
@@ -354,7 +360,7 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
   if (recovered_.writes_history) {
     start_history();
   } else {
-    journal().history_done(~Seq{0});  // nobody reads old segments
+    journal().history_done(~Seq{0});  // old segments are not needed for the history
   }
   return {};
 }
@@ -368,7 +374,7 @@ void Daemon::start_history() {
   options.version = std::string(kVersion);
   options.socket = config_.socket_path;
   options.redact = config_.redacted();
-  // The repository may be a mount of its own.
+  // The repository may be a separate mount point.
   const bool is_there = env.exists(options.repository);
   options.size =
       config_.history_bytes(env.space(is_there ? options.repository : config_.state_dir));
@@ -437,7 +443,7 @@ void Daemon::add_control_commands() {
       text += config_.history ? "history: unavailable\n" : "history: off\n";
       return;
     }
-    history_->publish_soon();  // a client that asks for the status may be waiting for history
+    history_->publish_soon();  // the client may be waiting for the history to catch up
     const auto stats = history_->stats();
     text += fmt::format(
         "history: {}\nhistory-repository: {}\nhistory-seq: {}\nhistory-lag: {}\n"

@@ -1,4 +1,5 @@
-// The daemon put together: recovery, server, loop, threads. What main() runs.
+// The top-level object of vxenstored. Daemon owns the recovered state, the server, the event loop
+// and the background threads, and connects them to each other. main() creates and runs it.
 #pragma once
 
 #include <sys/types.h>
@@ -41,51 +42,57 @@
 
 namespace vxs::daemon {
 
+/// Main thread only.
 class Daemon {
  public:
-  /// Everything until requests can be answered: recovers the state, takes up connections, opens the
-  /// trace. `xen`: whether guests are to be served. `supervisor`, whose `inheritance` this is, may
-  /// be nullptr: connections end with the process then. It and `listener` outlive this object.
-  /// `end` ends the process if its journal loses records. `times` is told of each step. Errors: a
-  /// sentence for the operator; the process exits 1.
+  /// Performs all start-up work up to the point where requests can be served: recovers the state,
+  /// restores preserved connections and opens the trace file.
+  ///
+  /// `xen` determines whether guests are served. `times` records the duration of each step.
+  /// `exit_process` is called if the journal loses records. `inherited` is the state received from
+  /// `supervisor`. If `supervisor` is nullptr, connections are not preserved when the process
+  /// exits. `supervisor` and `listener` must outlive the daemon.
+  ///
+  /// On failure, returns a message for the administrator; the caller exits with status 1.
   [[nodiscard]] static process::StartResult<std::unique_ptr<Daemon>> create(
       const config::Config& config, const process::XenPresence& xen, Listener& listener,
       StartTimes& times, JournalLoss::EndProcess end, supervisor::Client* supervisor = nullptr,
       supervisor::Inheritance inheritance = {});
 
-  /// The parts that settings change.
+  /// Returns the components that a configuration reload can change.
   [[nodiscard]] Reconfigured configurable();
-  /// Clients that can be connected at once.
+  /// Returns the maximum number of concurrent socket clients.
   [[nodiscard]] std::uint64_t room() const noexcept { return sessions_->room(); }
 
-  /// Functions of main() that the daemon calls while it serves.
+  /// Callbacks into main() that the daemon uses while it is running.
   struct Hooks {
-    /// Called when the file is lost and when another supervisor took over, because signals go to
-    /// the supervisor's pid.
+    /// Called if the pid file was lost, or if a new supervisor has replaced the old one. The file
+    /// contains the supervisor's pid, because signals must be sent there.
     std::function<void(pid_t)> write_pid_file;
-    std::function<void()> reload_configuration;  ///< at SIGHUP
+    std::function<void()> reload_configuration;  ///< called on SIGHUP
   };
-  /// Serves until SIGTERM or SIGINT, then drains, writes a checkpoint and lets history catch up.
+  /// Serves requests until SIGTERM or SIGINT. Then sends the pending replies, lets the history
+  /// catch up and writes a final checkpoint.
   void run(Hooks hooks);
 
  private:
   Daemon(const config::Config& config, Listener& listener, JournalLoss::EndProcess end,
          supervisor::Client* supervisor);
 
-  // daemon.cc: the start, in this order.
-  /// If Xen cannot be opened and is not `required`, only sockets are served.
+  // daemon.cc: start-up, in order of execution.
+  /// If Xen cannot be opened and is not `required`, the daemon serves socket clients only.
   process::StartResult<void> open_xen(supervisor::Inheritance& inheritance, bool required);
   process::StartResult<void> recover();
   process::StartResult<void> begin(StartTimes& times);
   void handle_signals();
   void open_trace();
-  /// Takes up the domains that still exist, and their rings.
+  /// Restores the domains that still exist and attaches their rings.
   process::StartResult<void> recover_domains();
   void add_control_commands();
   void start_history();
   void hang_up();
 
-  // daemon_connections.cc: the connections of the process before.
+  // daemon_connections.cc: restoring the previous daemon's connections.
   process::StartResult<void> open_connections(supervisor::Inheritance& inheritance);
   void restore_rings();
   void resume_connections();
@@ -93,21 +100,22 @@ class Daemon {
   void keep_poison(const Connection& connection, const protocol::Header& header,
                    std::string_view payload, const std::string& died_of);
 
-  // daemon_serve.cc: the loop, and the end.
+  // daemon_serve.cc: the main loop and shutdown.
   void one_pass();
-  /// Releases replies and events whose records are safe, and sends them.
+  /// Releases and sends the replies and watch events whose records are durable.
   void end_pass();
   void do_chores();
   void limit_guests();
   void housekeeping(Interest& move_bases);
-  /// Makes socket, pid file and directories again if somebody removed them.
+  /// Recreates the socket, the pid file and the directories if they were removed.
   void look_at_files();
   void write_journal_anew();
   void checkpoint_written(Seq seq);
-  /// Waits until all records are safe, and sends what depended on them. False: some are not safe in
-  /// time. Also saves the incidents, because it precedes every update and stop.
+  /// Waits until all records are durable and sends the replies and watch events held for them.
+  /// Returns false if some records did not become durable in time. Also saves the incident file,
+  /// because this runs before every live update and shutdown.
   [[nodiscard]] bool answer_all();
-  /// Tells the supervisor that the daemon does not hang.
+  /// Notifies the supervisor that the daemon is not hung.
   void say_alive() {
     if (supervisor_ != nullptr) supervisor_->alive();
   }
@@ -118,28 +126,28 @@ class Daemon {
   [[nodiscard]] std::string save_rings();
   void end_after_loss(const store::IoError& cause);
 
-  // daemon_quorum.cc: durability quorum.
-  /// Waits until a grant names all that was recovered.
+  // daemon_quorum.cc: --durability quorum.
+  /// Blocks until the replicator reports that a quorum has stored all recovered records.
   process::StartResult<void> await_quorum();
-  /// Takes what the replicator grants. Error, a phrase: this process has to end.
+  /// Processes lease messages from the replicator. After an error the process must exit.
   [[nodiscard]] tl::expected<void, std::string> hear_replicator();
-  /// The same, but an error ends the process.
+  /// Like receive_lease(), but exits the process on error.
   void take_grant();
 
-  // daemon_update.cc: handing over to another program.
+  // daemon_update.cc: live update and hot swap.
   void prepare_updates();
-  /// Error: why there can be no live update now, as a text for the requester.
+  /// If a live update is not possible now, returns the reason as a message for the client.
   [[nodiscard]] tl::expected<void, std::string> may_update() const;
   [[nodiscard]] tl::expected<UpdateNote, std::string> stop_for_update();
   [[nodiscard]] tl::expected<void, std::string> come_to_rest();
 
-  /// Sockets act for a domain that is not the control domain (A4).
+  /// True if socket clients act for a domain other than the control domain (A4).
   [[nodiscard]] bool is_split() const noexcept { return !domains_.sockets_privileged(); }
-  /// The number of this start, counted over all daemons that have used this state.
+  /// The number of this start, counted from 1 across all daemons that have used this state.
   [[nodiscard]] std::uint64_t start_number() const noexcept { return recovered_.report.starts + 1; }
   [[nodiscard]] store::Journal& journal() const noexcept { return *recovered_.journal; }
 
-  // In the order in which they need each other: the last one is destroyed first.
+  // Declaration order matters: a member may depend on the members above it.
   config::Config config_;
   Listener& listener_;
   supervisor::Client* supervisor_;
@@ -154,21 +162,21 @@ class Daemon {
   Domains domains_;
   EventLoop loop_;
   std::vector<Interest> signals_;
-  Alarm wake_;  ///< ends the pauses of guests
+  Alarm wake_;  ///< fires when a guest's throttling ends
   JournalLoss journal_loss_;
   UpdateStart update_;
   Hooks hooks_;
   std::unique_ptr<Sessions> sessions_;
   RecoveredState recovered_;
-  std::unique_ptr<Grant> grant_;            ///< none unless durability is quorum
-  std::unique_ptr<Hypervisor> hypervisor_;  ///< none without Xen
+  std::unique_ptr<Grant> grant_;            ///< null unless durability is quorum
+  std::unique_ptr<Hypervisor> hypervisor_;  ///< null without Xen
   std::unique_ptr<LiveUpdater> updater_;
   std::unique_ptr<Server> server_;
-  std::unique_ptr<RingServer> rings_;  ///< none without Xen
+  std::unique_ptr<RingServer> rings_;  ///< null without Xen
   std::unique_ptr<SocketServer> sockets_;
   std::unique_ptr<Checkpoints> checkpoints_;
-  std::unique_ptr<HistoryThread> history_;  ///< none: no history is written
-  bool chores_due_ = true;                  ///< do_chores() at the end of this pass
+  std::unique_ptr<HistoryThread> history_;  ///< null if no history is written
+  bool chores_due_ = true;  ///< Call run_deferred_work() at the end of the current loop iteration.
   bool stopping_ = false;
 };
 

@@ -1,4 +1,5 @@
-// The connections of the process before: taking them up, and the supervisor that keeps them.
+// Restores the previous daemon's connections and handles messages from the supervisor, which holds
+// their descriptors across restarts.
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
 #include <sys/wait.h>
@@ -15,10 +16,10 @@
 namespace vxs::daemon {
 namespace {
 
-/// How the daemon before ended.
+/// Describes why the previous daemon exited, for use in "after ..." messages.
 std::string describe_end(const supervisor::Inheritance& inheritance) {
   if (inheritance.update == supervisor::UpdateRole::kTrial) return "a live update";
-  // There is no exit status, because that daemon was not a child of this supervisor.
+  // There is no exit status, because the previous daemon was not a child of this supervisor.
   if (inheritance.starts == 1) return "a supervisor restart or hot swap";
   const int status = inheritance.previous_status;
   if (WIFSIGNALED(status)) return fmt::format("a crash (signal {})", WTERMSIG(status));
@@ -51,8 +52,9 @@ process::StartResult<void> Daemon::open_connections(supervisor::Inheritance& inh
   return {};
 }
 
-/// REQUIRES that this start is not recorded yet, so that what the last daemon saved is used once,
-/// and never for a state that has changed since.
+/// Restores the ring state saved in the final checkpoint. REQUIRES: this start has not been
+/// recorded in the journal yet. That ensures that the saved data is used only once, and never with
+/// a state that has changed since it was saved.
 void Daemon::restore_rings() {
   assert(recovered_.report.rings.empty() || journal().last_seq() == recovered_.report.last_seq);
   const std::string saved = std::exchange(recovered_.report.rings, {});
@@ -66,7 +68,8 @@ void Daemon::restore_rings() {
   }
 }
 
-/// After rings and domains, because a client's last request may concern them.
+/// Must run after the rings and domains are restored, because a client's last request may refer to
+/// them.
 void Daemon::resume_connections() {
   const std::size_t closed = recovered_.is_known_to_clients ? 0 : sessions_->forget_all();
   if (closed > 0) {
@@ -80,10 +83,11 @@ void Daemon::resume_connections() {
   if (recovered_.events) server_->fire_again(*recovered_.events);
   VXS_CRASH_POINT("start-events-fired");
   recovered_.events.reset();
-  // Clients that watch for the end of a domain are back, and hear of those that ended meanwhile.
+  // Clients are restored now, so their watches fire for domains destroyed during the restart.
   server_->clean_up_dead_domains();
   if (hypervisor_) {
-    // Not earlier: until a domain's death is recorded, its closed channel may be the only evidence.
+    // This must not happen earlier: until a domain's destruction is recorded, its closed event
+    // channel may be the only evidence of it.
     server_->lifecycle().drop_unclaimed_channels();
     server_->lifecycle().scan_now();
   }

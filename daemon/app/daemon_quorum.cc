@@ -1,5 +1,5 @@
-// Durability quorum: what the replicator grants is safe, and may be told
-// (docs/architecture.md, "Quorum").
+// Support for --durability quorum. A record is durable, and may be revealed to clients, only when
+// the replicator reports that a quorum has stored it (docs/architecture.md, "Quorum").
 #include <fmt/format.h>
 #include <poll.h>
 #include <spdlog/spdlog.h>
@@ -13,8 +13,8 @@
 
 namespace vxs::daemon {
 
-/// What the journal has here may be more than other machines have. If this host was cut off from
-/// them, somebody else may even serve the store by now.
+/// The local journal may contain records that the other hosts do not have. If this host was
+/// partitioned from them, another host may even be the leader by now.
 process::StartResult<void> Daemon::await_quorum() {
   constexpr int kLookMs = 100;
   const Seq last = journal().last_seq();
@@ -49,8 +49,9 @@ tl::expected<void, std::string> Daemon::hear_replicator() {
   return {};
 }
 
-/// Without the replicator nothing can become safe, and another host may serve the store. So nothing
-/// is finished, and no other daemon is started here: who waits for an answer loses the connection.
+/// Without the replicator no record can become durable, and another host may become the leader. The
+/// daemon therefore exits without a clean shutdown and tells the supervisor not to restart it.
+/// Clients that are waiting for a reply are disconnected.
 void Daemon::take_grant() {
   const auto heard = hear_replicator();
   if (heard) return;

@@ -1,4 +1,4 @@
-// Serving: passes of the loop, housekeeping, and the end.
+// The daemon's main loop, periodic housekeeping and shutdown.
 #include <spdlog/spdlog.h>
 #include <unistd.h>
 
@@ -16,11 +16,11 @@ namespace {
 
 constexpr std::int64_t kHousekeepingUs = 250'000;
 constexpr std::int64_t kLookAtFilesUs = 2'000'000;
-/// While open transactions pin too much memory.
+/// Interval between rebase steps while open transactions hold too much snapshot memory.
 constexpr std::int64_t kPinsUs = 10'000;
 constexpr std::int64_t kHistoryPatienceMs = 5000;
 constexpr std::int64_t kSyncPatienceUs = 2'000'000;
-/// For guests to read their replies, and to end what they have begun, before a stop.
+/// Time allowed at shutdown for guests to read their replies and complete partial requests.
 constexpr std::int64_t kRingPatienceUs = 200'000;
 
 }  // namespace
@@ -54,36 +54,37 @@ void Daemon::run(Hooks hooks) {
   sockets_->start();
   look_at_files();
   update_.log_pause(clock_.monotonic_us());
-  // At once, because a daemon that is killed before each first housekeeping would never write one,
-  // and each next one would replay more.
+  // Do not wait for housekeeping. If each daemon were killed before its first housekeeping run, no
+  // checkpoint would ever be written and every restart would replay more records.
   checkpoints_->start_if_due();
   while (!stopping_) one_pass();
   shut_down();
   if (supervisor_ != nullptr) supervisor_->release(std::string(supervisor::kConfigurationName));
 }
 
-/// One turn of the main loop: reads requests, carries them out, and sends the replies.
+/// Runs one iteration of the main loop: reads requests, executes them and sends the replies.
 void Daemon::one_pass() {
   const bool busy =
       sockets_->has_backlog() || (rings_ && rings_->has_backlog()) || server_->has_more_work();
-  // Requests on sockets are read and carried out in here: the loop sleeps unless `busy`, and then
-  // calls SocketServer::on_readable() for each client that sent bytes. For guests it calls
-  // RingServer::on_events(), which only puts their rings into the backlog.
+  // Socket requests are read and executed inside run_once(), which blocks unless `busy` and then
+  // calls SocketServer::on_readable() for each client with input. For guests it calls
+  // RingServer::on_events(), which only adds their rings to the backlog.
   loop_.run_once(busy);
-  sockets_->serve_backlog();  // carries out the requests that did not fit into a client's turn
+  sockets_->serve_backlog();  // executes requests that did not fit into a client's turn
   if (rings_) {
-    // Answers leave first, because the next request of a guest may take a millisecond or two.
+    // Send pending replies first if the next guest request may take a millisecond or two.
     if (rings_->begins_slowly()) end_pass();
-    rings_->serve_backlog();  // reads guests' requests and carries them out
+    rings_->serve_backlog();  // reads and executes guest requests
   }
-  end_pass();  // replies and events leave
+  end_pass();  // sends replies and watch events
   if (rings_) limit_guests();
   if (journal().wants_preparation()) journal().prepare();
   if (chores_due_) do_chores();
 }
 
 void Daemon::end_pass() {
-  // Not Journal::safe_seq(), which another thread raises: only what was released is in outboxes.
+  // Do not use Journal::safe_seq() here. Another thread can advance it at any time, and the
+  // outboxes contain only the output of released records.
   const Seq released = server_->end_of_pass();
   if (grant_) grant_->ask_for(journal().last_seq());
   sockets_->flush();
@@ -92,17 +93,17 @@ void Daemon::end_pass() {
   sessions_->published(released);
 }
 
-/// Continues work that takes several passes: a checkpoint, a journal that somebody removed, a live
-/// update.
+/// Advances work that spans several loop iterations: publishing a checkpoint, recreating a removed
+/// journal and performing a live update.
 void Daemon::do_chores() {
   checkpoints_->published(sessions_->published_seq());
   if (!checkpoints_->busy() && directories_.take_journal_due()) write_journal_anew();
   chores_due_ = updater_->pass() || checkpoints_->busy();
-  end_pass();  // the update may have been answered
+  end_pass();  // the updater may have queued its reply
 }
 
-/// Pauses and resumes guests. A timer ends a pause, because housekeeping looks too seldom for it.
-/// Clients on the socket have no limits, so this is for hosts with rings only.
+/// Starts and ends the throttling of guests. A separate timer ends it, because the housekeeping
+/// interval is too coarse. Socket clients have no limits, so this is needed only with rings.
 void Daemon::limit_guests() {
   server_->apply_pauses();
   const auto next = server_->next_wake_us();
@@ -114,7 +115,7 @@ void Daemon::housekeeping(Interest& move_bases) {
   if (server_->tick()) move_bases.enable_after(kPinsUs);
   if (!journal().failing()) journal_loss_.forget_former();
   if (history_ && !history_->moves()) server_->accounts().history_reached(journal().last_seq());
-  // Guests may wait for the room that records take until history has them.
+  // Guests may be waiting for journal space, which is freed only once the history has the records.
   if (history_ && server_->accounts().journal_is_short()) history_->publish_soon();
   checkpoints_->start_if_due();
   incidents_.save_if_due(server_->delivery().backpressure().losses(), clock_.monotonic_us());
@@ -122,21 +123,21 @@ void Daemon::housekeeping(Interest& move_bases) {
 }
 
 void Daemon::look_at_files() {
-  // During a hot swap another program may have been told of the socket already.
+  // During a hot swap the socket may already have been handed to another program.
   const process::Descriptor former =
       sockets_->is_stopping() ? process::Descriptor() : listener_.look();
   if (former) sockets_->listen_on(listener_.fd());
-  // An oxenstored that replaced the socket has overwritten the pid file too: it ignores the lock.
+  // oxenstored ignores the lock, so if it replaced the socket it has overwritten the pid file too.
   if (!config_.pid_file.empty() && (former || !directories_.env().exists(config_.pid_file))) {
     hooks_.write_pid_file(supervisor_ != nullptr ? supervisor_->supervisor_pid() : ::getpid());
   }
   directories_.look(journal());
 }
 
-/// The journal's files are gone. Without a checkpoint the next daemon would begin with an older
-/// state, or an empty one.
+/// Writes a checkpoint and starts a new journal after the journal's files were removed. Otherwise
+/// the next daemon would start with an older or empty state.
 void Daemon::write_journal_anew() {
-  if (!answer_all()) return;  // the next look tries again
+  if (!answer_all()) return;  // retried after the next check_files()
   auto written = checkpoints_->write_now();
   if (written) written = journal().begin_anew();
   directories_.journal_written(written, journal().last_seq());
@@ -144,8 +145,10 @@ void Daemon::write_journal_anew() {
 
 void Daemon::checkpoint_written(Seq seq) {
   if (!history_ || history_->resting()) return journal().history_done(seq);
-  // Writes never fail because of history: records that it did not take in time become one commit.
-  // As long as history moves guests wait for it, and only others can use up the rest of the budget.
+  // A lagging history must never make writes fail, so records that it has not consumed in time are
+  // discarded and become a single gap commit. While the history is making progress, guests are
+  // throttled to wait for it and only other clients can fill the remaining space, so the threshold
+  // is higher.
   const std::uint64_t budget = config_.journal_budget_bytes;
   const bool short_of_room = journal().bytes() > (history_->moves() ? budget / 8 * 7 : budget / 2);
   if (short_of_room && history_->durable_seq() < seq) {
@@ -157,8 +160,8 @@ void Daemon::checkpoint_written(Seq seq) {
   }
 }
 
-/// Ends the process after the journal lost records. No client has had a reply that depends on these
-/// records, so the next daemon can answer all waiting requests from the state that is safe.
+/// Exits after the journal has lost records. No client has received a reply that depends on those
+/// records, so the next daemon can execute all pending requests against the durable state.
 void Daemon::end_after_loss(const store::IoError& cause) {
   const Seq safe = journal().safe_seq();
   spdlog::critical(
@@ -168,11 +171,11 @@ void Daemon::end_after_loss(const store::IoError& cause) {
                             stopping_ && supervisor_ == nullptr);
 }
 
-// --- the end -------------------------------------------------------------------
+// --- Shutdown ------------------------------------------------------------------
 
 void Daemon::shut_down() {
   spdlog::info("stopping: writing a checkpoint and flushing history");
-  look_at_files();  // what is removed from here on was meant to go
+  look_at_files();  // files removed after this last check are assumed to be removed on purpose
   if (supervisor_ != nullptr) supervisor_->stopping();
   stop_reading();
   end_pass();
@@ -180,7 +183,7 @@ void Daemon::shut_down() {
   server_->lifecycle().refresh_handles();
   (void)answer_all();
   if (history_) stop_history();
-  if (journal().damaged()) return;  // nothing in its directory is touched
+  if (journal().damaged()) return;  // never modify a damaged journal's directory
   if (journal().safe_seq() != journal().last_seq()) {
     spdlog::error(
         "skipping the final checkpoint because the latest records are not durable; the next start "
@@ -191,7 +194,7 @@ void Daemon::shut_down() {
     spdlog::warn("cannot save the final state: {} was removed or replaced", config_.journal_dir);
     return;
   }
-  // From here on nothing of a ring may move.
+  // The rings must not be read or written after this point.
   std::string rings = rings_ ? save_rings() : std::string();
   const bool has_rings = !rings.empty();
   const auto written = checkpoints_->write_last(std::move(rings));
@@ -208,11 +211,12 @@ void Daemon::shut_down() {
 
 void Daemon::stop_history() {
   history_->stop(kHistoryPatienceMs, [this] {
-    // Domains may end meanwhile. Clients that watch for it are told now, or by the next process.
+    // Domains may be destroyed during the wait. Their watch events are sent either here or by the
+    // next daemon.
     loop_.run_once(true);
     end_pass();
   });
-  server_->lifecycle().refresh_handles();  // the wait may have taken seconds
+  server_->lifecycle().refresh_handles();  // the wait may have taken several seconds
   (void)answer_all();
   if (history_->durable_seq() < journal().safe_seq()) {
     spdlog::warn("history is at #{} of #{}; it will catch up after the next start",
@@ -226,7 +230,8 @@ void Daemon::stop_reading() {
   if (rings_) rings_->stop_reading();
 }
 
-/// The supervisor ends too, and with it the session area.
+/// Serialises the in-flight data of the rings for the final checkpoint. The session area cannot
+/// preserve it, because the supervisor exits too.
 std::string Daemon::save_rings() {
   rings_->note_indices();
   SavedRings saved = sessions_->save(store::kMaxRingsBytes);
@@ -244,7 +249,7 @@ std::string Daemon::save_rings() {
   return std::move(saved.bytes);
 }
 
-/// With --durability disk and quorum the last records may still be on their way.
+/// The wait matters with --durability disk and quorum, where records become durable asynchronously.
 bool Daemon::answer_all() {
   server_->delivery().finish_events();
   end_pass();
@@ -260,8 +265,8 @@ bool Daemon::answer_all() {
   return journal().safe_seq() == journal().last_seq();
 }
 
-/// Waits until guests have read their replies, because a message that is half in the ring is lost
-/// if the disk takes no checkpoint.
+/// Waits for guests to read their replies, because a partly transferred message is lost if the
+/// final checkpoint cannot be written.
 void Daemon::finish_rings() {
   const auto until = clock_.monotonic_us() + kRingPatienceUs;
   while (rings_ && rings_->unfinished() && clock_.monotonic_us() < until) {

@@ -1,4 +1,4 @@
-// Handing over to another program: a live update, or a hot swap to the C daemon.
+// The daemon's side of a live update, and of a hot swap to C xenstored.
 #include "daemon/app/daemon.hh"
 #include "daemon/app/initial_tree.hh"
 #include "store/system_state.hh"
@@ -6,7 +6,7 @@
 namespace vxs::daemon {
 namespace {
 
-/// For requests that were read before a hot swap.
+/// Time allowed before a hot swap for executing the requests that were already read.
 constexpr std::int64_t kBacklogUs = 1'000'000;
 constexpr std::int64_t kHistoryMs = 200;
 
@@ -33,7 +33,8 @@ tl::expected<void, std::string> Daemon::may_update() const {
   return {};
 }
 
-/// Answers all that was carried out. Returns the state's part of the note to the new program.
+/// Sends the replies to all executed requests. Returns the update marker with the sequence number
+/// and hashes that the new daemon must reproduce.
 tl::expected<UpdateNote, std::string> Daemon::stop_for_update() {
   UpdateNote note;
   note.stopped_us = clock_.monotonic_us();
@@ -74,7 +75,8 @@ void Daemon::prepare_updates() {
       .empty_tree = [this] { return initial_tree(stats_, perms_, config_.control_domid); }}));
 }
 
-/// Answers every request that was read, because the C daemon would not know of it.
+/// Executes and replies to every request that was already read, because C xenstored would never see
+/// those requests.
 tl::expected<void, std::string> Daemon::come_to_rest() {
   const auto until = clock_.monotonic_us() + kBacklogUs;
   sockets_->drain();
@@ -93,7 +95,8 @@ tl::expected<void, std::string> Daemon::come_to_rest() {
   if (!answer_all())
     return tl::make_unexpected(
         "timed out waiting for the latest journal records to become durable");
-  // History may be behind: it reads the rest from the journal when vxenstored runs here again.
+  // The history may still lag. It catches up from the journal when vxenstored next runs on this
+  // host.
   if (history_) history_->stop(kHistoryMs, [this] { say_alive(); });
   return {};
 }

@@ -16,7 +16,7 @@
 namespace vxs::daemon {
 namespace {
 
-/// Each part is "<length>:<bytes>".
+/// Appends `field` in the form "<length>:<bytes>".
 void append_part(std::string& to, std::string_view part) {
   to += std::to_string(part.size()) + ':';
   to += part;

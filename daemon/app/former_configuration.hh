@@ -1,5 +1,6 @@
-// The configuration of a dead daemon, for the one that follows it. The file may have been changed
-// for another day, or be broken, and a crash must not make it count.
+// Saves the daemon's configuration in the supervisor, for use after a crash. The file on disk may
+// be invalid by then, or may have been edited in preparation for a planned restart, and a crash
+// must not apply settings that require a restart.
 #pragma once
 
 #include <optional>
@@ -11,25 +12,26 @@
 
 namespace vxs::daemon {
 
-/// The configuration file as it was read once; no name: there was none.
+/// The name and contents of a configuration file. `name` is empty if there was no file.
 struct ConfigurationFile {
   std::string name;
   std::string text;
 };
 
 struct FormerConfiguration {
-  ConfigurationFile started;  ///< what needs a restart is from here
-  ConfigurationFile taken;    ///< last, at the start or at SIGHUP: all else
+  ConfigurationFile started;  ///< read at start-up; supplies the settings that require a restart
+  ConfigurationFile taken;    ///< last read, at start-up or on SIGHUP; supplies the other settings
 };
 
-/// Gives both to the supervisor, in place of the last ones. The descriptor that is returned has to
-/// stay open until the next call. None: there was no memory, which the log says, and the supervisor
-/// keeps the last ones.
+/// Stores both versions of the file in the supervisor, replacing any saved earlier. The returned
+/// descriptor must stay open until the next call. On failure (out of memory), logs a warning and
+/// returns an invalid descriptor; the supervisor then keeps the earlier copy.
 [[nodiscard]] process::Descriptor keep_configuration(supervisor::Client& supervisor,
                                                      const config::Config& config);
 
-/// Nothing if there was no daemon before, or if it ended in order. Nothing also for the new program
-/// of a live update, which is to read the file as it is.
+/// Returns the configuration saved by the previous daemon, or nullopt if there was no previous
+/// daemon or it shut down cleanly. Also returns nullopt in the new daemon of a live update, which
+/// must use the current file.
 [[nodiscard]] std::optional<FormerConfiguration> former_configuration(
     const supervisor::Inheritance& inheritance);
 

@@ -19,8 +19,8 @@ HistoryMark mark_with_history(const HistoryMark& mark, std::optional<HistoryLine
 
 HistoryMark mark_without_history(const HistoryMark& mark, Seq last) {
   if (mark.off) return mark;
-  // If a part of the history does not lead to this state, nothing more is compared: one more gap
-  // commit costs little.
+  // If part of the history has already diverged from this state, treat all of it as diverged. That
+  // costs only one more gap commit.
   return {.off = true, .seq = mark.seq == 0 ? last : 0};
 }
 

@@ -1,6 +1,6 @@
-// Whether the history in Git belongs to the state in the journal. A daemon that runs with --history
-// off changes the state without it, or begins anew. The newest commits then do not lead to the
-// present state, and their higher numbers do not mean that they are newer.
+// Determines whether the Git history belongs to the state in the journal. A daemon running with
+// --history off can change or reset the state without updating the history. The newest commits then
+// do not lead to the current state, and a higher sequence number does not mean that they are newer.
 #pragma once
 
 #include <cstdint>
@@ -12,19 +12,21 @@
 namespace vxs::daemon {
 
 enum class HistoryLine : std::uint8_t {
-  kOne,      ///< it is of this state, and has nothing that the journal lacks
-  kAhead,    ///< it is of this state, and ends after the journal
+  kOne,      ///< belongs to this state and has no record that the journal lacks
+  kAhead,    ///< belongs to this state but extends past the end of the journal
   kForeign,  ///< its newest commits do not lead to this state
 };
 
-/// Compares them. `mark`: the last run's; `newest`: the history's newest Seq, 0 if there is none;
-/// `last`: the journal's.
+/// Compares the history with the journal. `mark` was recorded by the previous run. `history_seq` is
+/// the history's newest sequence number (0 if it is empty) and `journal_seq` is the journal's.
 [[nodiscard]] HistoryLine compare_lines(const store::HistoryMark& mark, Seq newest, Seq last);
 
-/// The mark for the StartRecord and the checkpoints of the run that begins after `last`. `line`:
-/// the result of compare_lines(), or nothing if the history could not be read.
+/// Returns the mark to store in the StartRecord and checkpoints of a run that starts after
+/// `journal_seq` with history enabled. `continuity` is the result of check_continuity(), or nullopt
+/// if the history could not be read.
 [[nodiscard]] store::HistoryMark mark_with_history(const store::HistoryMark& mark,
                                                    std::optional<HistoryLine> line, Seq last);
+/// Like mark_with_history(), for a run with history disabled.
 [[nodiscard]] store::HistoryMark mark_without_history(const store::HistoryMark& mark, Seq last);
 
 }  // namespace vxs::daemon

@@ -1,16 +1,16 @@
-// The host's name and boot.
+// Queries about the host and the current process.
 #pragma once
 
 #include <string>
 
 namespace vxs::daemon {
 
-/// /proc/sys/kernel/random/boot_id, or "unknown". The first call reads it.
+/// Returns the contents of /proc/sys/kernel/random/boot_id, or "unknown". Cached on first use.
 [[nodiscard]] const std::string& boot_id();
-/// gethostname(), or "localhost".
+/// Returns the result of gethostname(), or "localhost" if there is none.
 [[nodiscard]] std::string host_name();
 [[nodiscard]] int process_id();
-/// False also if that is unknown.
+/// Returns false if the paths are on different file systems or either cannot be examined.
 [[nodiscard]] bool on_one_file_system(const std::string& path, const std::string& other);
 
 }  // namespace vxs::daemon

@@ -1,4 +1,4 @@
-// Keeps the incidents of EventLosses in a small file next to the socket, so that `vxs status` still
+// Saves the incidents in EventLosses to a small file next to the socket, so that `vxs status` still
 // reports them after a live update, a restart or a crash.
 #pragma once
 
@@ -17,7 +17,8 @@ class IncidentFile {
 
   explicit IncidentFile(const std::string& socket);
 
-  /// The saved incidents; the other counters are zero. A missing or damaged file has no incidents.
+  /// Returns the saved incidents, with all other counters zero. A missing or damaged file is
+  /// treated as empty.
   [[nodiscard]] EventLosses load();
   /// Writes the file if an incident has changed. A failure is logged, and the next call retries.
   void save(const EventLosses& losses);

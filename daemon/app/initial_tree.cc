@@ -47,7 +47,7 @@ tl::expected<void, protocol::Error> make_initial_tree(Server& server) {
   const store::PermRef own = private_list(perms, control);
   std::vector<Change> changes{perms_of("/", own), perms_of("@introduceDomain", own),
                               perms_of("@releaseDomain", readable_list(perms, control))};
-  // A journal that could not be written at the start may have taken a request's record first.
+  // If the journal was not writable at start-up, a client may have created these nodes first.
   for (const std::string_view path : {"/tool", "/tool/xenstored"}) {
     if (server.head().tree().find(path) == nullptr) changes.push_back(node(path, own));
   }

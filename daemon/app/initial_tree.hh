@@ -1,4 +1,4 @@
-// The tree a daemon begins with (conformance C7, C8).
+// The initial contents of an empty store (conformance C7, C8).
 #pragma once
 
 #include "daemon/server/server.hh"
@@ -7,13 +7,14 @@
 
 namespace vxs::daemon {
 
-/// "/" and the two special nodes alone, before any record; all belongs to the control domain.
+/// Returns the tree before any record is applied: only "/" and the two special nodes, all owned by
+/// the domain `control`.
 [[nodiscard]] store::Tree initial_tree(store::TreeStats& stats, store::PermTable& perms,
                                        DomId control = 0);
 
-/// Commits what a fresh store contains: the permissions of "/", `@introduceDomain` (n0) and
-/// `@releaseDomain` (n0, readable by all: C8), and /tool/xenstored, so that the journal says all of
-/// it. Errors: as Server::commit_daemon.
+/// Commits the contents of a fresh store, so that they are recorded in the journal: /tool/xenstored
+/// and the permissions of "/", `@introduceDomain` (n0) and `@releaseDomain` (n0 and readable by all
+/// domains, C8). Returns the errors of Server::commit_daemon().
 [[nodiscard]] tl::expected<void, protocol::Error> make_initial_tree(Server& server);
 
 }  // namespace vxs::daemon

@@ -43,7 +43,7 @@ void execute_again(int journal_end) {
   std::vector<char*> arguments;
   for (auto& word : words) arguments.push_back(word.data());
   arguments.push_back(nullptr);
-  // Not by setenv(): other threads may read the environment.
+  // Build a new environment instead of calling setenv(), which would race with other threads.
   std::string variable = std::string(kJournalEndVariable) + "=" + std::to_string(journal_end);
   std::vector<char*> environment;
   for (char** entry = environ; *entry != nullptr; ++entry) environment.push_back(*entry);
@@ -59,7 +59,7 @@ void take_handed_over(supervisor::Inheritance& inheritance) {
   process::Descriptor file(std::atoi(variable));
   ::unsetenv(kJournalEndVariable);
   (void)::fcntl(file.get(), F_SETFD, FD_CLOEXEC);
-  // We would be called "exe".
+  // After executing /proc/self/exe, the process name would otherwise be "exe".
   (void)::prctl(PR_SET_NAME, program_invocation_short_name);
   inheritance.descriptors.push_back({kJournalEndName, std::move(file)});
 }

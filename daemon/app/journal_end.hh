@@ -1,5 +1,6 @@
-// The end of a daemon whose journal lost records. It leaves a note (store::LostRecords) for the
-// next daemon. Without a supervisor it starts that one itself, by executing the program again.
+// Restarts the daemon after its journal has lost records. The exiting daemon leaves a marker that
+// tells the next daemon which records to skip (store::LostRecords). If there is no supervisor, the
+// daemon re-executes itself.
 #pragma once
 
 #include <cstdint>
@@ -13,56 +14,60 @@
 
 namespace vxs::daemon {
 
-/// Its name at the supervisor.
+/// The name under which the supervisor holds the marker's descriptor.
 inline constexpr const char* kJournalEndName = "journal-end";
 
+/// Passed to the next daemon as raw bytes in a memfd.
 struct JournalEnd {
   store::LostRecords lost;
-  std::int64_t ended_us = 0;  ///< monotonic
-  bool again = false;         ///< the daemon before it had ended so just before
+  std::int64_t ended_us = 0;  ///< monotonic time at which the daemon exited
+  bool again = false;         ///< the daemon before it had also just exited for this reason
 
-  /// Long enough for a disk that fails at once again, which must not end one daemon after another.
+  /// A second loss within this window counts as repeated. This detects a disk that fails again
+  /// immediately, which must not cause a restart loop.
   static constexpr std::int64_t kJustNowUs = 10'000'000;
   [[nodiscard]] bool just_now(std::int64_t now_us) const noexcept {
     return now_us - ended_us < kJustNowUs;
   }
 };
 
-/// Lets the next daemon go on when this one's journal lost records, and this one go on after the
-/// daemon before. One thread.
+/// Writes the marker when this daemon's journal loses records, and reads the marker left by the
+/// previous daemon. Not thread-safe.
 class JournalLoss {
  public:
-  /// Ends this process, and lets another one go on with this JournalEnd (-1: none is to go on).
-  /// Does not return.
+  /// Terminates this process and passes the JournalLossMarker in `marker_fd` to the next daemon, or
+  /// passes nothing if `marker_fd` is -1. Does not return.
   using EndProcess = std::function<void(int journal_end)>;
-  /// `supervisor` may be nullptr, and outlives this object.
+  /// `supervisor` may be nullptr; otherwise it must outlive this object.
   JournalLoss(EndProcess end, supervisor::Client* supervisor)
       : end_(std::move(end)), supervisor_(supervisor) {}
 
-  /// Takes what the daemon before left.
+  /// Reads the previous daemon's marker, if there is one, and takes ownership of its descriptor.
   void take_former(supervisor::Inheritance& inheritance);
   [[nodiscard]] const std::optional<JournalEnd>& former() const noexcept { return former_; }
-  /// The journal is written again, and says itself from its first segment on what does not count.
+  /// Stops passing the previous marker to later daemons. Call it once the journal is writable
+  /// again: from its first new segment onwards, the journal itself records which records to skip.
   void forget_former();
 
-  /// Ends this process. `is_last`: the daemon was about to stop, so no other one is to follow.
+  /// Terminates this process. `is_final` means that the daemon was already shutting down, so no
+  /// other daemon should be started.
   void end_process(const store::LostRecords& lost, std::int64_t now_us, bool is_last);
 
  private:
   EndProcess end_;
   supervisor::Client* supervisor_;
   std::optional<JournalEnd> former_;
-  process::Descriptor file_;  ///< of former_, until it is forgotten
+  process::Descriptor file_;  ///< holds previous_ until release_previous() is called
 };
 
-/// The environment variable by which execute_again() hands over the descriptor.
+/// The environment variable in which reexec_self() passes the marker's descriptor.
 inline constexpr const char* kJournalEndVariable = "VXENSTORED_JOURNAL_END";
 
-/// Runs this program again in this process, in the foreground, with the same words, and hands it
-/// `journal_end`. Returns if that cannot be done.
+/// Re-executes this binary in the foreground with the same arguments, passing it `marker_fd`.
+/// Returns only on failure.
 void execute_again(int journal_end);
-/// Adds the note of execute_again() to `inheritance`, as if a supervisor had kept it. Call it
-/// before any thread is started.
+/// Adds the marker passed by reexec_self() to `inherited`, as if a supervisor had supplied it.
+/// Modifies the environment, so it must be called before any thread is started.
 void take_handed_over(supervisor::Inheritance& inheritance);
 
 }  // namespace vxs::daemon

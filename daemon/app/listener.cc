@@ -13,7 +13,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// Begins the name of a socket that the daemon itself accepts on, because connections are volatile.
+/// Name prefix used if connections are not preserved, in which case the daemon accepts clients
+/// itself.
 constexpr std::string_view kOwnPrefix = "socket";
 
 }  // namespace
@@ -36,9 +37,9 @@ process::KeptSocket Listener::take(supervisor::Inheritance& inheritance) {
     if (!name.starts_with(supervisor::kListenPrefix) && !name.starts_with(kOwnPrefix)) continue;
     names_.push_back(kept.name);
     name.remove_prefix(std::min(name.find('-'), name.size()));
-    // A C daemon that became us did not say which file its socket is bound to.
+    // After a hot swap from C xenstored, the name does not identify the socket file.
     const bool reached = name.empty() ? process::leads_to(path_, kept.fd.get()) : name == suffix;
-    // There are two if a daemon was killed while it gave us another one.
+    // There can be two sockets if the previous daemon was killed while replacing one.
     if (!taken.fd || reached) {
       taken = {.fd = std::move(kept.fd), .file = reached ? now : process::SocketFile()};
     }
@@ -48,8 +49,8 @@ process::KeptSocket Listener::take(supervisor::Inheritance& inheritance) {
 
 void Listener::keep() {
   if (supervisor_ == nullptr) return;
-  // The kernel tells clients the pid of the process that called listen() last. Without this call
-  // that would stay the pid of a dead daemon.
+  // SO_PEERCRED gives clients the pid of the last process that called listen(). Call it again so
+  // that they do not see the pid of a daemon that has exited.
   (void)::listen(socket_->fd(), process::kListenBacklog);
   const std::string name = name_of(socket_->file());
   supervisor_->keep(name, socket_->fd());

@@ -1,6 +1,6 @@
-// The listening socket and its place at the supervisor. Somebody may remove the socket's file, or
-// start another Xenstore daemon that binds one at the same path. Clients would then not reach this
-// daemon any more.
+// Manages the listening socket and registers it with the supervisor. Also detects when the socket
+// file has been removed, or replaced by another Xenstore daemon, either of which would prevent new
+// clients from connecting.
 #pragma once
 
 #include <optional>
@@ -14,35 +14,37 @@
 
 namespace vxs::daemon {
 
-/// The supervisor keeps the socket under a name that says which file it is bound to, so that each
-/// daemon can tell whether clients still reach it. One thread.
+/// The supervisor holds the socket under a name that includes the device and inode of the socket
+/// file, so that the next daemon can check whether the path still refers to it. Not thread-safe.
 class Listener {
  public:
-  /// `supervisor`: may be nullptr; outlives this object.
+  /// `supervisor` may be nullptr; otherwise it must outlive this object.
   Listener(const config::Config& config, supervisor::Client* supervisor);
 
-  /// The socket that the daemon before left, for Instance::acquire(); none if there is none.
+  /// Takes the previous daemon's socket from `inherited`, for use by Instance::acquire(). The
+  /// descriptor in the result is invalid if there is no such socket.
   [[nodiscard]] process::KeptSocket take(supervisor::Inheritance& inheritance);
-  /// Takes the socket that Instance::acquire() opened. The socket outlives this object.
+  /// Sets the socket that Instance::acquire() opened. `socket` must outlive this object.
   void begin(process::ListenSocket& socket) noexcept { socket_ = &socket; }
-  /// Gives the socket to the supervisor, which accepts on it if connections are kept.
+  /// Passes the socket to the supervisor, which accepts clients on it if connections are preserved.
   void keep();
 
   [[nodiscard]] int fd() const noexcept { return socket_->fd(); }
 
-  /// Calls ListenSocket::renew() and logs each thing that happened to the path. Returns the former
-  /// socket if fd() is another one from now on, else none.
+  /// Binds a new socket if the path no longer refers to this one (ListenSocket::renew()), logging
+  /// each problem once. Returns the old socket if fd() has changed, otherwise an invalid
+  /// descriptor.
   [[nodiscard]] process::Descriptor look();
 
  private:
   [[nodiscard]] std::string name_of(const process::SocketFile& file) const;
 
   std::string path_;
-  std::string prefix_;  ///< of its name
+  std::string prefix_;  ///< prefix of the name registered with the supervisor
   supervisor::Client* supervisor_;
   process::ListenSocket* socket_ = nullptr;
-  std::vector<std::string> names_;  ///< under which the supervisor has one
-  /// The file at the path when the log last said that clients do not reach this daemon.
+  std::vector<std::string> names_;  ///< names under which the supervisor holds a listening socket
+  /// The file that occupied the path when the daemon last logged that clients cannot connect.
   std::optional<process::SocketFile> told_;
 };
 

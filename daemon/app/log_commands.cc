@@ -76,7 +76,7 @@ ControlResult memreport(logging::TraceFile& trace, const store::TreeStats& stats
     if (!appended) return tl::unexpected(appended.error());
     return "OK";
   }
-  // Non-blocking: a FIFO without a reader must not stop the daemon.
+  // Use O_NONBLOCK so that a FIFO without a reader cannot block the daemon.
   constexpr int kFlags =
       O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK;
   const process::Descriptor file(::open(std::string(args[0]).c_str(), kFlags, 0600));

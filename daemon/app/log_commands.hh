@@ -1,4 +1,4 @@
-// CONTROL log, logfile and memreport (conformance H2).
+// Implements the CONTROL commands log, logfile and memreport (conformance H2).
 #pragma once
 
 #include <functional>
@@ -9,7 +9,8 @@
 
 namespace vxs::daemon {
 
-/// `changed` is called after the trace was switched. `trace` and `stats` outlive `control`.
+/// Registers the commands. `on_change` is called after a command may have changed the trace
+/// settings. `trace` and `stats` must outlive `control`.
 void add_log_commands(Control& control, logging::TraceFile& trace, std::function<void()> changed,
                       const store::TreeStats& stats);
 

@@ -1,6 +1,7 @@
-// vxenstored: the Xenstore daemon. In daemon form this process becomes the supervisor, and starts
-// itself once more with -N as the daemon (docs/architecture.md, "Supervisor"). So it does with -U,
-// which a C daemon that was told to become us adds to its own command line.
+// Entry point of vxenstored. In daemon mode this process becomes the supervisor and runs the same
+// binary again with -N as the actual daemon (docs/architecture.md, "Supervisor"). It does the same
+// with -U, which C xenstored appends to its own command line when it executes vxenstored in a live
+// update.
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <unistd.h>
@@ -59,14 +60,16 @@ process::KeptLocks take_locks(supervisor::Inheritance& inheritance) {
   return locks;
 }
 
-/// The supervisor holds them from now on, too: nobody else gets them while it starts the next one.
+/// Passes the locks to the supervisor as well, so that no other process can acquire them while the
+/// daemon is being restarted.
 void keep_locks(supervisor::Client& supervisor, const process::Instance& instance) {
   for (const auto& [name, fd] : instance.locks()) {
     fd >= 0 ? void(supervisor.keep(name, fd)) : supervisor.release(name);
   }
 }
 
-/// The note of a live update whose new program we are; nothing for any other start.
+/// Returns a duplicate of the update marker's descriptor if this process is the new daemon of a
+/// live update, otherwise an invalid descriptor.
 process::Descriptor note_of_trial(const supervisor::Inheritance& inheritance) {
   if (inheritance.update != supervisor::UpdateRole::kTrial) return {};
   for (const auto& kept : inheritance.descriptors) {
@@ -77,7 +80,7 @@ process::Descriptor note_of_trial(const supervisor::Inheritance& inheritance) {
   return {};
 }
 
-/// What the command line, the environment and the configuration file say.
+/// Builds a Config from the command line, the environment and the configuration file.
 class Configuration {
  public:
   Configuration(int argc, char** argv)
@@ -87,12 +90,12 @@ class Configuration {
   [[nodiscard]] tl::expected<config::Config, config::EarlyExit> read() const {
     return config::parse_config(argc_, argv_, environment_);
   }
-  /// If this daemon dies, the next one starts with `config`.
+  /// Saves `config` in the supervisor, for the daemon that is started if this one crashes.
   void keep(const config::Config& config, supervisor::Client* supervisor) {
     if (supervisor == nullptr) return;
     if (auto kept = daemon::keep_configuration(*supervisor, config)) kept_ = std::move(kept);
   }
-  /// Reads the file again and makes it take effect. Between two requests only.
+  /// Rereads the configuration file and applies it. Must not be called during a request.
   void reload(const daemon::Reconfigured& parts, supervisor::Client* supervisor) {
     const auto next =
         config::parse_config_again(argc_, argv_, environment_, parts.config.config_file);
@@ -103,13 +106,14 @@ class Configuration {
           next.error().text);
       return;
     }
-    if (next->config_file.empty()) return;  // there is none
+    if (next->config_file.empty()) return;  // there is no configuration file
     parts.config.config_file = next->config_file;
     parts.config.config_text = next->config_text;
-    keep(parts.config, supervisor);  // first, so that a value logged as new survives a crash
+    // Save before applying, so that a value that is logged as changed survives a crash.
+    keep(parts.config, supervisor);
     daemon::reconfigure(parts, *next);
   }
-  /// As if that were the file.
+  /// Builds a Config as if `file` were the configuration file.
   [[nodiscard]] tl::expected<config::Config, config::ConfigError> with(
       const daemon::ConfigurationFile& file) const {
     config::Environment environment = environment_;
@@ -117,8 +121,9 @@ class Configuration {
     if (file.name.empty()) environment.default_config_file.clear();
     return config::parse_config_again(argc_, argv_, environment, file.name);
   }
-  /// `read` is what read() gave. After a death: what the daemon before was started with, and for
-  /// what can change at run time the file, if that is good.
+  /// Returns the configuration to use for this start. `parsed` is the result of read(). After a
+  /// crash, settings that require a restart come from the previous daemon. The other settings come
+  /// from the current file if it is valid, and otherwise from the last file that was loaded.
   [[nodiscard]] tl::expected<config::Config, config::EarlyExit> of_this_start(
       const tl::expected<config::Config, config::EarlyExit>& read,
       const supervisor::Inheritance& inheritance) const {
@@ -135,7 +140,7 @@ class Configuration {
   int argc_;
   char** argv_;
   config::Environment environment_;
-  process::Descriptor kept_;  ///< what keep() gave to the supervisor
+  process::Descriptor kept_;  ///< the copy that save() passed to the supervisor
 };
 
 int say(const config::EarlyExit& exit) {
@@ -148,15 +153,16 @@ supervisor::ServiceManager find_service_manager() {
   return supervisor::ServiceManager::from_environment(unused);
 }
 
-/// Tells the shell or service manager that waits for this start.
+/// Reports success to the waiting shell or service manager when another daemon is already running.
 void say_served(const std::string& sentence, supervisor::ServiceManager manager) {
   std::printf("vxenstored: %s\n", sentence.c_str());
   std::fflush(stdout);
   (void)manager.tell("READY=1");
 }
 
-/// For a first start with a faulty configuration. It was not needed if a daemon serves: that one
-/// goes on with what it read, and a package update must not fail.
+/// Reports a configuration error on a first start and returns the exit status. The status is 0 if a
+/// daemon is already serving the socket, because that daemon continues with its own configuration
+/// and a package upgrade must not fail.
 int refuse(const Configuration& configuration, const config::EarlyExit& exit) {
   const int code = say(exit);
   const auto but_the_file = configuration.with(daemon::ConfigurationFile());
@@ -177,15 +183,16 @@ void log_ready(daemon::Server& server, const config::Config& config) {
                config.socket_path);
 }
 
-/// From here on errors go through `startup`, which tells the parent that waits (I5). `read`: what
-/// the configuration is now, or why it is none.
+/// Starts and runs the daemon, and returns the exit status. Start-up errors are reported through
+/// `startup`, which notifies the waiting parent process (I5). `parsed` is the result of reading the
+/// current configuration.
 int serve(Configuration& configuration, const tl::expected<config::Config, config::EarlyExit>& read,
           process::Startup& startup, daemon::StartTimes& times) {
   std::optional<process::LargePages> large_pages(std::in_place);
   process::Descriptor trial;
   const bool in_daemon_form = process::supervisor_in_daemon_form();
   const bool silent = startup.background() || in_daemon_form;
-  // A daemon that follows a dead one has no terminal, so the log is told.
+  // A daemon that is restarted after a crash has no terminal, so write errors to the log as well.
   const auto log_if_silent = [&](const std::string& text) {
     if (silent) spdlog::critical("{}", text);
   };
@@ -224,7 +231,7 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
   daemon::Listener listener(config, supervisor);
   auto instance =
       process::Instance::acquire(config, listener.take(inheritance), take_locks(inheritance));
-  // A daemon that follows a dead one must not leave its clients to another daemon.
+  // A restarted daemon has inherited clients, so it must not defer to another daemon.
   if (!instance && inheritance.descriptors.empty()) {
     auto beside = process::start_beside(config, std::move(instance).error());
     if (!beside) return fail(beside.error().text);
@@ -246,7 +253,7 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
     spdlog::error("{}; continuing without it", lost);
   }
   listener.begin(instance->socket());
-  // The new program of a live update finds it kept as it should be, and changes nothing.
+  // In a live update the supervisor already holds the socket and locks, so leave them unchanged.
   if (!trial) {
     listener.keep();
     if (supervisor != nullptr) keep_locks(*supervisor, *instance);
@@ -256,7 +263,7 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
     const bool kept = supervisor != nullptr &&
                       supervisor->keep(daemon::kJournalEndName, journal_end) &&
                       supervisor->await_supervisor();
-    // Whoever waits for this start hears of no other.
+    // Release the service manager or parent now, because the next daemon cannot notify them.
     (void)manager.tell("READY=1");
     startup.succeed();
     logging::stop();
@@ -266,7 +273,8 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
   auto daemon = daemon::Daemon::create(config, xen, listener, times, end_process, supervisor,
                                        std::move(inheritance));
   if (!daemon) {
-    // The replicator decides who tries again: it may have to restore the state first.
+    // With quorum durability the replicator decides whether to retry, because it may have to
+    // restore the state first.
     const bool last = config.durability == store::Durability::kQuorum && !trial;
     if (supervisor != nullptr && last) supervisor->stopping();
     instance->leave();
@@ -280,13 +288,16 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
   };
   const auto reload = [&] { configuration.reload((*daemon)->configurable(), supervisor); };
   configuration.keep((*daemon)->configurable().config, supervisor);
-  // The log says what is not taken over, and why.
+  // If the file differs from the one in effect, reload it to log which changes were not applied and
+  // why.
   if (!read || read->config_text != config.start_text) reload();
-  // READY first: under Type=notify the parent that succeed() releases must not be gone before it.
+  // Send READY first. With Type=notify, the parent that succeed() releases must not exit before
+  // systemd receives it.
   if (supervisor != nullptr) {
     if (in_daemon_form) process::standard_descriptors_to_null();
     supervisor->ready((*daemon)->room());
-    // Until now the live update could fail, and the old daemon would need its own locks again.
+    // Until this point the live update could have failed, and the old daemon would have needed its
+    // locks back.
     if (trial) keep_locks(*supervisor, *instance);
   } else if (!manager.tell("READY=1")) {
     spdlog::warn(
@@ -306,7 +317,7 @@ int serve(Configuration& configuration, const tl::expected<config::Config, confi
   return 0;
 }
 
-/// The supervisor of a daemon of this binary.
+/// Returns supervisor options that run this binary as the daemon.
 supervisor::Options supervise_ourselves(int argc, char** argv, bool in_daemon_form) {
   supervisor::Options options;
   options.command.assign(argv, argv + argc);
@@ -316,8 +327,8 @@ supervisor::Options supervise_ourselves(int argc, char** argv, bool in_daemon_fo
   return options;
 }
 
-/// The daemon form with kept connections; or the supervisor that follows a dead one, whatever the
-/// form of that was.
+/// Runs the supervisor and returns the exit status. Used in daemon mode with preserved connections,
+/// and to replace a supervisor that has crashed, whichever mode that supervisor ran in.
 int supervise(int argc, char** argv, process::Startup& startup, bool in_daemon_form,
               config::LogLevel log_level) {
   auto options = supervise_ourselves(argc, argv, in_daemon_form);
@@ -355,8 +366,8 @@ std::optional<swap::XenNow> ask_xen(const config::Config& config) {
       .channels = std::move(channels).value_or(std::vector<daemon::EventChannel>())};
 }
 
-/// oxenstored hands over to a program that ends this question with success. Nobody but the log
-/// hears why it does not.
+/// Returns the exit status for oxenstored's compatibility probe. oxenstored proceeds with a live
+/// update only if it is 0. It does not show the reason for a refusal, so the reason is logged.
 int answer_oxenstored(const process::StartResult<void>& can) {
   if (can) return 0;
   std::fprintf(stderr, "vxenstored: %s\n", can.error().text.c_str());
@@ -366,8 +377,9 @@ int answer_oxenstored(const process::StartResult<void>& can) {
   return 1;
 }
 
-/// Nothing was taken over. If it was oxenstored's, that one goes on, and with it everybody. Returns
-/// if not, with the exit status.
+/// Handles a hot swap that failed before any state was taken over. If the previous daemon was
+/// oxenstored, re-executes it so that clients are unaffected. Returns an exit status only if that
+/// is not possible.
 int give_up(const swap::Oxenstored* oxenstored, std::string why) {
   if (oxenstored != nullptr) {
     const auto failed = swap::go_back(*oxenstored, why);
@@ -380,7 +392,7 @@ int give_up(const swap::Oxenstored* oxenstored, std::string why) {
   return 1;
 }
 
-/// oxenstored started this program, and the configuration is bad.
+/// Handles an invalid configuration when this process was started by oxenstored.
 int refuse_oxenstored(const swap::Oxenstored& oxenstored, const config::EarlyExit& exit) {
   constexpr std::string_view kOurName = "vxenstored: ";
   std::string why = exit.text.substr(0, exit.text.find('\n'));
@@ -392,7 +404,8 @@ int refuse_oxenstored(const swap::Oxenstored& oxenstored, const config::EarlyExi
   return code;
 }
 
-/// In a C daemon's stream is the answer to whoever asked for the update. Here the daemon gives it.
+/// Arranges for the daemon to reply "OK" to the client that requested the live update. This is
+/// needed only for oxenstored, because the state stream of C xenstored already contains that reply.
 void promise_answer(swap::TakenOver& taken) {
   daemon::UpdateNote note{.stage = daemon::UpdateNote::Stage::kTakenOver};
   note.text = "OK";
@@ -400,8 +413,8 @@ void promise_answer(swap::TakenOver& taken) {
   if (fd) taken.descriptors.emplace_back(daemon::kUpdateName, fd.release());
 }
 
-/// -U: this process was another daemon, and goes on for it (H7). Its clients stay connected, so
-/// there is no socket to make, and nobody waits for a READY.
+/// Implements -U: a stock daemon has executed this binary, which continues with its state (H7). The
+/// clients stay connected, so there is no socket to create and no process is waiting for READY.
 int take_over(int argc, char** argv, const config::Config& config,
               const swap::Oxenstored* oxenstored) {
   VXS_CRASH_POINT("take-over-executed");
@@ -466,14 +479,15 @@ int main(int argc, char** argv) {
   }
   Configuration configuration(argc, argv);
   const auto config = configuration.read();
-  // For programs that are started later with the same words, when this process has left the
-  // directory.
+  // Record the working directory for processes that are started later with the same arguments,
+  // after this process has changed directory.
   ::setenv(config::kDirectoryVariable, configuration.directory().c_str(), 1);
-  // A daemon whose supervisor died starts this one in its place, in the background already.
+  // If the supervisor crashes, the daemon starts a replacement, which is already in the background.
   const bool successor = std::getenv(supervisor::kAdoptVariable) != nullptr;
   const bool supervised = std::getenv(supervisor::kChannelVariable) != nullptr;
   const bool executed_again = std::getenv(daemon::kJournalEndVariable) != nullptr;
-  // These starts need no good configuration: the supervisor has that of the daemon before.
+  // These processes can start with an invalid configuration file, because the supervisor holds the
+  // previous daemon's configuration.
   const bool goes_on = successor || supervised || executed_again;
   if (!config && (!goes_on || config.error().exit_code == 0)) {
     return oxenstored ? refuse_oxenstored(*oxenstored, config.error())

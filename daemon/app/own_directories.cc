@@ -43,7 +43,7 @@ void OwnDirectories::journal_written(const store::IoResult<void>& result, Seq se
   if (result) {
     journal_lost_ = failure_logged_ = false;
     spdlog::info("recreated the journal in {} with the state at #{}", journal_.path(), seq);
-  } else if (!std::exchange(failure_logged_, true)) {  // each look tries again
+  } else if (!std::exchange(failure_logged_, true)) {  // retried after every check()
     spdlog::error(
         "cannot recreate the journal, so a restart could not recover the state from it: {}",
         result.error().what);

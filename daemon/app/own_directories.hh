@@ -1,6 +1,6 @@
-// State and journal directory while the daemon runs. Somebody may remove them, for example a
-// clean-up of /run or /var. The locks go with them, so that another daemon could begin beside this
-// one.
+// Monitors the state and journal directories while the daemon runs. They can be removed, for
+// example by a clean-up of /run or /var. That also removes their locks, which would allow a second
+// daemon to start.
 #pragma once
 
 #include <utility>
@@ -14,26 +14,26 @@
 
 namespace vxs::daemon {
 
-/// Main thread, except for env().
+/// Main thread only, except for env().
 class OwnDirectories {
  public:
-  /// For directories that this process has locked. `supervisor` keeps new locks; it may be nullptr,
-  /// and outlives this object.
+  /// This process must already have locked both directories. New locks are passed to `supervisor`,
+  /// which may be nullptr and otherwise must outlive this object.
   OwnDirectories(const config::Config& config, supervisor::Client* supervisor);
 
-  /// The disk. It refuses to change a directory that does not belong to this daemon any more.
+  /// Returns an Env that refuses to modify a directory that this daemon no longer owns.
   [[nodiscard]] store::Env& env() noexcept { return env_; }
 
-  /// Makes and locks again what somebody removed. Leaves the directory of a damaged journal alone,
-  /// so that the operator can move it away.
+  /// Recreates and locks any directory that was removed. The directory of a damaged journal is
+  /// skipped, so that the administrator can move it away.
   void look(const store::Journal& journal);
   [[nodiscard]] bool has_journal_directory() const { return journal_.is_ours(); }
-  /// True if a daemon that starts now would not find what `journal` holds.
+  /// True if a daemon started now could not recover the contents of `journal`.
   [[nodiscard]] bool is_lost(const store::Journal& journal) const {
     return journal_lost_ || !journal_.is_ours() || !journal.is_in_place();
   }
-  /// True once after each look() by which the journal is lost and its directory can be used: the
-  /// state is to be written there, and journal_written() to be called.
+  /// Returns true once after each check() that found the journal lost and its directory usable. The
+  /// caller must then write the state there and call on_journal_recreated().
   [[nodiscard]] bool take_journal_due() noexcept { return std::exchange(journal_due_, false); }
   void journal_written(const store::IoResult<void>& result, Seq seq);
 
@@ -44,10 +44,10 @@ class OwnDirectories {
   process::OwnDirectory state_;
   process::OwnDirectory journal_;
   OwnEnv env_;
-  bool state_lost_ = false;    ///< it could not be made again
-  bool journal_lost_ = false;  ///< the same, or the state was not written there yet
+  bool state_lost_ = false;    ///< the state directory was removed or replaced
+  bool journal_lost_ = false;  ///< the journal was removed and has not been recreated yet
   bool journal_due_ = false;
-  bool failure_logged_ = false;  ///< of writing the state there
+  bool failure_logged_ = false;  ///< a failure to recreate the journal has been logged
 };
 
 }  // namespace vxs::daemon

@@ -1,5 +1,5 @@
-// The disk for a daemon whose directories another daemon may take over. Threads and an orderly end
-// must not write into them then.
+// An Env wrapper that stops background threads and the shutdown code from writing to a directory
+// that another daemon may have taken over.
 #pragma once
 
 #include <memory>
@@ -11,14 +11,14 @@
 
 namespace vxs::daemon {
 
-/// Passes everything on to another Env. But in a directory that does not belong to this daemon any
-/// more, it makes, changes and removes no name and opens no file for writing: ESTALE.
+/// Forwards all calls to another Env. In a directory that this daemon no longer owns, calls that
+/// create, rename or remove an entry, or that open a file for writing, fail with ESTALE.
 class OwnEnv final : public store::Env {
  public:
   template <typename T>
   using IoResult = store::IoResult<T>;
 
-  /// The directories outlive this object.
+  /// The directories must outlive this object.
   OwnEnv(std::unique_ptr<store::Env> env, std::vector<const process::OwnDirectory*> directories)
       : env_(std::move(env)), directories_(std::move(directories)) {}
 

@@ -1,4 +1,5 @@
-// The note that this program file carries: linked into vxenstored itself, not into a library.
+// Defines the ELF note that identifies this binary as vxenstored for live updates. Link this file
+// directly into the executable, not into a library.
 #include <cstdint>
 
 #include "daemon/host/process/elf_note.hh"
@@ -12,7 +13,7 @@ struct Section {
   std::uint32_t name_size;
   std::uint32_t content_size;
   std::uint32_t type;
-  char name[sizeof process::kElfNoteName + 1];  // padded to whole words
+  char name[sizeof process::kElfNoteName + 1];  // padded to a multiple of 4 bytes
   process::ElfNote content;
 };
 static_assert(sizeof(Section::name) % 4 == 0 && sizeof(Section) == 12 + 12 + 20);

@@ -1,4 +1,4 @@
-// Counts with a correctly pluralised noun, for log messages.
+// Formats a count with a singular or plural noun, for log messages.
 #pragma once
 
 #include <cstdint>

@@ -11,7 +11,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// Each byte by itself, because two daemons died of something that they did with all of them.
+/// Escapes the payload one byte at a time, because processing it as a whole has already crashed two
+/// daemons.
 std::string spelled(std::string_view payload) {
   std::string text;
   for (std::size_t i = 0; i < payload.size(); ++i) {
@@ -45,7 +46,7 @@ store::IoResult<std::string> PoisonBundles::write(const PoisonedRequest& request
 std::vector<std::string> PoisonBundles::kept() {
   auto names = env_.list_directory(directory_).value_or(std::vector<std::string>());
   for (std::string& name : names) name.insert(0, directory_ + "/");
-  std::sort(names.begin(), names.end());  // the time comes first
+  std::sort(names.begin(), names.end());  // the names start with a timestamp
   return names;
 }
 

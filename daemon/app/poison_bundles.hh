@@ -1,5 +1,6 @@
-// Keeps each request of which the daemon died twice in a row, as a file for the developer who looks
-// for the defect. It holds guests' data, so only the owner of the state directory may read it.
+// Saves a report for each poison request (a request that crashed the daemon twice in a row), to
+// help developers reproduce the bug. Reports contain guest data, so only the owner of the state
+// directory may read them.
 #pragma once
 
 #include <cstddef>
@@ -15,31 +16,31 @@
 
 namespace vxs::daemon {
 
-/// Everything that a bundle tells. Views are valid during write().
+/// The contents of a report. The views need to stay valid only during write().
 struct PoisonedRequest {
-  std::int64_t time_us = 0;     ///< wall clock
-  ConnectionId connection = 0;  ///< its number
-  std::string_view who;         ///< the connection as the log calls it
-  std::uint64_t ordinal = 0;    ///< of the request within the connection
+  std::int64_t time_us = 0;  ///< wall-clock time
+  ConnectionId connection = 0;
+  std::string_view who;       ///< the connection's description, as used in the log
+  std::uint64_t ordinal = 0;  ///< position of the request within its connection
   protocol::Header header;
   std::string_view payload;
-  std::string_view died_of;  ///< how the last daemon ended
+  std::string_view died_of;  ///< how the previous daemon exited
   std::string_view version;
 };
 
-/// Main thread. Errors never stop the daemon; the log names them.
+/// Main thread only. Errors are not fatal; the caller logs them.
 class PoisonBundles {
  public:
   static constexpr std::size_t kMostFiles = 20;
 
-  /// `directory` need not exist.
+  /// `directory` is created when the first report is written.
   PoisonBundles(store::Env& env, std::string directory)
       : env_(env), directory_(std::move(directory)) {}
 
-  /// Writes `<directory>/<time>-<connection>-<ordinal>`, and removes the oldest beyond kMostFiles.
-  /// Its path.
+  /// Writes `<directory>/<time>-<connection>-<ordinal>` and returns that path. Removes the oldest
+  /// reports if there are more than kMaxFiles.
   [[nodiscard]] store::IoResult<std::string> write(const PoisonedRequest& request);
-  /// Paths, the oldest first.
+  /// Returns the paths of the existing reports, oldest first.
   [[nodiscard]] std::vector<std::string> kept();
 
  private:

@@ -18,7 +18,7 @@ namespace {
 using config::Config;
 using Taken = tl::expected<void, std::string>;
 
-// --- values as text ----------------------------------------------------------
+// --- Formatting values -------------------------------------------------------
 
 std::string text_of(const std::string& value) {
   return fmt::format("\"{}\"", protocol::escaped(value));
@@ -39,7 +39,7 @@ std::string text_of(const std::vector<std::string>& values) {
   return "[" + text + "]";
 }
 
-// --- what a value does -------------------------------------------------------
+// --- Applying values ---------------------------------------------------------
 
 Taken take_trace_file(const Reconfigured& daemon, const Config& next) {
   logging::TraceFile& trace = daemon.trace;
@@ -66,8 +66,8 @@ std::uint8_t switches_of(const std::vector<std::string>& control) {
   return static_cast<std::uint8_t>(switches);
 }
 
-/// Changes only the switches whose configuration changed, because CONTROL log may have set the
-/// others.
+/// Changes only the switches whose configured value changed, because the others may have been set
+/// with CONTROL log.
 Taken take_trace_control(const Reconfigured& daemon, const Config& next) {
   const std::uint8_t before = switches_of(daemon.config.trace_control);
   const std::uint8_t after = switches_of(next.trace_control);
@@ -94,7 +94,7 @@ Taken take_journal_budget(const Reconfigured& daemon, const Config& next) {
   return {};
 }
 
-// --- the list ----------------------------------------------------------------
+// --- The table of settings ---------------------------------------------------
 
 template <typename T>
 Setting needs_restart(std::string_view name, T Config::*field) {
@@ -114,7 +114,7 @@ Setting at_run_time(std::string_view name, T Config::*field, Take take) {
   return setting;
 }
 
-/// The same for what cannot fail.
+/// Like reloadable(), for a setter that cannot fail.
 template <typename T, typename Set>
 Setting simply_set(std::string_view name, T Config::*field, Set set) {
   return at_run_time(name, field,

@@ -1,5 +1,5 @@
-// What SIGHUP does: the configuration was read again, and every value that can change at run time
-// takes effect.
+// Applies a reloaded configuration (SIGHUP) to the running daemon. Settings that can change at run
+// time take effect immediately; the others are logged as requiring a restart.
 #pragma once
 
 #include <functional>
@@ -17,31 +17,31 @@
 
 namespace vxs::daemon {
 
-/// The parts of the daemon that settings change. All of them outlive the call.
+/// The components that a reload can change. They must outlive the call to reconfigure().
 struct Reconfigured {
-  config::Config& config;  ///< in force: gets what is taken over
+  config::Config& config;  ///< the active configuration; updated as settings are applied
   Server& server;
   store::Journal& journal;
   logging::TraceFile& trace;
   LiveUpdater& updater;
-  HistoryThread* history;  ///< nullptr: none is written
+  HistoryThread* history;  ///< nullptr if no history is written
 };
 
-/// One key of the configuration file.
+/// Describes one key of the configuration file.
 struct Setting {
-  std::string name;                                        ///< with its table: "quota.nodes"
-  std::function<std::string(const config::Config&)> text;  ///< its value, for people
-  /// Makes the value of `next` take effect. Error: why the former value stays. An empty function:
-  /// the key needs a restart.
+  std::string name;  ///< including the table, e.g. "quota.nodes"
+  std::function<std::string(const config::Config&)> text;  ///< formats the value for the log
+  /// Applies the value in `next`. On failure, returns the reason and keeps the old value. Empty if
+  /// changing this key requires a restart.
   std::function<tl::expected<void, std::string>(const Reconfigured&, const config::Config& next)>
       take;
 };
 
-/// All keys, in an order in which they can take effect.
+/// Returns all keys, in the order in which they must be applied.
 [[nodiscard]] std::vector<Setting> settings();
 
-/// Makes every value of `next` that is new take effect, and logs a line for each: what changed, or
-/// that it needs a restart. Only between two requests.
+/// Applies every value in `next` that differs from the active one, and logs for each whether it
+/// changed, failed or requires a restart. Must not be called during a request.
 void reconfigure(const Reconfigured& daemon, const config::Config& next);
 
 /// Sets the log level of this process. Call it after logging::start().

@@ -20,8 +20,8 @@ process::StartResult<RecoveredState> Recovery::run() {
   if (auto opened = open_journal(); !opened) return tl::unexpected(opened.error());
   auto line = compare_with_history();
   if (line == HistoryLine::kAhead && options_.durability == store::Durability::kQuorum) {
-    // This host served the store in an earlier term, and others may have changed it since. So the
-    // state comes from the quorum, and never from the history here.
+    // This host was the leader in an earlier term, and other hosts may have changed the store
+    // since. The state must therefore come from the quorum, never from the local history.
     const auto newest = newest_in_history();
     if (!newest) return process::start_error(newest.error().message);
     state_.history = {.anew_from = *newest + 1, .missing_records = 0};
@@ -39,7 +39,7 @@ process::StartResult<RecoveredState> Recovery::run() {
   state_.is_known_to_clients =
       !report.fresh && !is_from_history_ && !is_renumbered_ && !state_.journal->damaged();
   for (const auto& note : report.notes) spdlog::warn("recovery: {}", note);
-  // oxenstored leaves its state also when it ends in order.
+  // This is only a warning, because oxenstored also leaves a dump behind after a clean shutdown.
   for (const std::string& left : {swap::stream_path(), swap::dump_path()}) {
     if (!report.fresh || !world_.env.exists(left)) continue;
     spdlog::warn(
@@ -65,7 +65,8 @@ process::StartResult<void> Recovery::open_journal() {
     replay.from = published;
     replay.tell = [this, published](const store::ReplayedRecord& record) {
       state_.events->add(record);
-      // In an area in which nothing was ever published all records are new, and there is no ring.
+      // If nothing was ever published, the session area is new and has no rings for these records
+      // to affect.
       if (published != 0) state_.ring_beginnings.add(record);
     };
   }
@@ -79,7 +80,7 @@ process::StartResult<void> Recovery::open_journal() {
                                      world_.on_safe, replay);
   if (!journal) {
     const bool is_damaged = journal.error().kind == store::JournalError::Kind::kDamaged;
-    // A state before the damage would answer a quorum's clients with what is old.
+    // With quorum durability, serving the state from before the damage would return stale data.
     const bool may_serve_less = options_.durability != store::Durability::kQuorum;
     if (!is_damaged || !may_serve_less || options_.accept_damage || world_.update.on_trial()) {
       return process::start_error(journal.error().message);
@@ -100,7 +101,7 @@ process::StartResult<void> Recovery::open_journal() {
   return {};
 }
 
-/// What a start finds when the damaged journal's directory is gone.
+/// Describes what a restart will do once the damaged journal directory has been moved away.
 std::string_view Recovery::after_moving_away() const {
   if (!world_.config.history || !world_.env.exists(world_.config.history_dir())) {
     return "the store will start empty because there is no history to restore it from, so save any "
@@ -112,9 +113,9 @@ std::string_view Recovery::after_moving_away() const {
   return "the state will be restored from the history";
 }
 
-/// The state comes from Git when there is neither journal nor checkpoint, and when both end before
-/// the history does (a kill with --durability memory, a power cut): what history has was
-/// acknowledged.
+/// Returns kAhead if the state must be restored from the history. That is the case if there is no
+/// journal or checkpoint, or if they end before the history does (after a power failure, or a kill
+/// with --durability memory). Every change in the history was acknowledged to a client.
 std::optional<HistoryLine> Recovery::compare_with_history() {
   const store::RecoveryReport& report = state_.report;
   if (!world_.config.history || !report.damage.empty()) return HistoryLine::kOne;
@@ -124,8 +125,9 @@ std::optional<HistoryLine> Recovery::compare_with_history() {
   const Seq last = state_.journal->last_seq();
   const auto newest = newest_in_history();
   if (!newest) {
-    // History has only what was safe, so it can end after the journal only if the journal lost
-    // records. Then the next start must not take it for newer than what is done now.
+    // The history contains only durable records, so it can be ahead of the journal only if the
+    // journal has lost some. If that is possible, disable history for this run, so that the next
+    // start does not mistake the history for newer than the changes made from now on.
     const store::Durability durability = world_.config.durability;
     const bool lost_nothing = durability == store::Durability::kDisk ||
                               durability == store::Durability::kQuorum ||
@@ -138,8 +140,9 @@ std::optional<HistoryLine> Recovery::compare_with_history() {
         world_.config.history_dir(), newest.error().message);
     return std::nullopt;
   }
-  // A daemon took the state from Git and died before it could write a commit that says so: the
-  // checkpoint is still the one of take_tree_from_history().
+  // Detect a previous daemon that restored the state from the history but crashed before it could
+  // record that in a commit. The checkpoint is then still the one that restore_tree_from_history()
+  // wrote.
   const Seq above = report.checkpoint_seq - std::min(report.checkpoint_seq, *newest);
   if (*newest != 0 && above <= store::kSeqJump && above > store::kSeqJump / 2) {
     state_.history.taken_at = report.checkpoint_seq;
@@ -185,7 +188,7 @@ process::StartResult<void> Recovery::recover_from_history() {
   const store::OlderState older{tree, state_.journal->last_seq()};
   state_.journal.reset();
   state_.head.reset();
-  // Connections of this boot say that nothing was rebooted.
+  // Without a journal, preserved connections are the only evidence that the host has not rebooted.
   const store::RecoveryReport& report = state_.report;
   const bool rebooted = report.other_boot || (report.fresh && !history_is_of_this_boot());
   if (rebooted && !options_.keep_after_reboot) {
@@ -226,13 +229,14 @@ void Recovery::take_tree_from_history(const store::OlderState& older) {
 }
 
 bool Recovery::history_is_of_this_boot() const {
-  // The supervisor keeps sessions in memory. After a reboot numbers go on far above the history's.
+  // The supervisor holds the sessions in memory, so they do not survive a reboot. After a reboot,
+  // sequence numbers continue far above the history's.
   const Seq published = world_.sessions.published_seq();
   const auto newest = newest_in_history();
   return published != 0 && newest && *newest != 0 && published < *newest + store::kSeqJump / 2;
 }
 
-/// The StartRecord tells history that another state begins.
+/// The StartRecord tells the history writer that a new state starts here.
 void Recovery::begin_above_history() {
   const auto newest = newest_in_history();
   if (!newest) {
@@ -244,11 +248,12 @@ void Recovery::begin_above_history() {
   }
 }
 
-/// Nobody knows how far the history's numbers go. The mark of a run without history tells the next
-/// start, which may be able to read it, that higher numbers do not make it newer than the state.
+/// Disables history for this run, because its highest sequence number is unknown. The resulting
+/// HistoryMark tells the next start, which may be able to read the history, that higher sequence
+/// numbers there do not make it newer than the state.
 void Recovery::go_on_without_history(std::string_view state, std::string_view error) {
   const auto newest = newest_in_history();
-  if (newest && *newest == 0) return;  // it has nothing yet
+  if (newest && *newest == 0) return;  // the history is merely empty
   state_.writes_history = false;
   spdlog::error(
       "{}, and the history in {} is unreadable ({}): {}; history is disabled until the next start. "
@@ -256,8 +261,9 @@ void Recovery::go_on_without_history(std::string_view state, std::string_view er
       what_is_lost(), world_.config.history_dir(), error, state);
 }
 
-/// Neither the journal's older state nor an empty one may go on beside this history, because the
-/// next start would then not find what was acknowledged.
+/// Serves the restored tree read-only. Accepting writes on top of the journal's older state or an
+/// empty one is not safe, because the next start would then not recover the acknowledged changes in
+/// the history.
 void Recovery::refuse_writes(Seq seq, store::Tree tree, const store::IoError& error) {
   store::RecoveryReport& report = state_.report;
   report.damage = fmt::format("cannot write the state restored from the history to {} ({})",

@@ -1,4 +1,4 @@
-// Recovers the state that a daemon begins with: from journal and checkpoints, or from Git if they
+// Recovers the store at start-up from the journal and checkpoints, or from the Git history if those
 // are lost (docs/architecture.md, "Checkpoints and recovery").
 #pragma once
 
@@ -27,21 +27,23 @@ struct RecoveredState {
   std::unique_ptr<store::Journal> journal;
   std::unique_ptr<transactions::Head> head;
   store::RecoveryReport report;
-  /// True if connections of the process before can go on: this is the state that they know.
+  /// True if this is the state that the previous daemon's clients last saw, so that their
+  /// connections can be resumed.
   bool is_known_to_clients = false;
-  /// The events of the newest records, for connections that go on. Null if none go on.
+  /// Watch events of the most recent records, for resumed connections. Null if there are no
+  /// connections to resume.
   std::unique_ptr<ReplayedEvents> events;
   RingBeginnings ring_beginnings;
-  /// False: history is switched off, or cannot go on from this state.
+  /// False if history is disabled or cannot be continued from this state.
   bool writes_history = false;
   HistoryBeginning history;
-  store::HistoryMark history_mark;  ///< for the StartRecord and the checkpoints of this run
+  store::HistoryMark history_mark;  ///< stored in this run's StartRecord and checkpoints
 };
 
-/// One start's. Numbers are never given out twice, whatever was lost.
+/// Performs the recovery for one start. Sequence numbers are never reused, whatever data was lost.
 class Recovery {
  public:
-  /// All of them outlive the recovered state.
+  /// The referenced objects must outlive the recovered state.
   struct World {
     const config::Config& config;
     store::Env& env;
@@ -50,26 +52,27 @@ class Recovery {
     Clock& clock;
     const Sessions& sessions;
     UpdateStart& update;
-    std::function<void()> on_safe;  ///< open_journal()
+    std::function<void()> on_safe;  ///< passed to store::open_journal()
   };
   Recovery(World world, store::JournalOptions options)
       : world_(std::move(world)), options_(std::move(options)) {}
 
-  /// Once. Errors: a sentence for the operator. A damaged journal is none: its state is served
-  /// without writes.
+  /// Call at most once. On failure, returns a message for the administrator. A damaged journal is
+  /// normally not a failure: its last intact state is served read-only.
   [[nodiscard]] process::StartResult<RecoveredState> run();
 
  private:
   process::StartResult<void> open_journal();
   [[nodiscard]] std::string_view after_moving_away() const;
-  /// Nothing: the history cannot be read.
+  /// Returns nullopt if the history cannot be read.
   [[nodiscard]] std::optional<HistoryLine> compare_with_history();
-  /// The state stays, and history goes on from it.
+  /// Keeps the journal's state and continues a diverged history from it.
   process::StartResult<void> leave_history_behind();
   process::StartResult<void> recover_from_history();
-  /// Leaves a checkpoint for open_journal(), or a journal that refuses writes.
+  /// Loads the tree from the history and writes it as a checkpoint for open_journal(). If that
+  /// write fails, installs a read-only journal instead.
   void take_tree_from_history(const store::OlderState& older);
-  /// For --on-reboot reset: only the numbers go on.
+  /// For --on-reboot reset: starts with an empty store and sequence numbers above the history's.
   void begin_above_history();
   [[nodiscard]] bool history_is_of_this_boot() const;
   void go_on_without_history(std::string_view state, std::string_view error);
@@ -79,7 +82,7 @@ class Recovery {
   [[nodiscard]] auto newest_in_history() const {
     return store::newest_history_seq(world_.env, world_.config.history_dir());
   }
-  /// Why the state is looked for in Git.
+  /// Describes why the state has to be recovered from the history, for log messages.
   [[nodiscard]] std::string_view what_is_lost() const noexcept {
     return state_.report.fresh ? "no journal or checkpoint found"
                                : "the journal is missing the latest records";
@@ -88,8 +91,8 @@ class Recovery {
   World world_;
   store::JournalOptions options_;
   RecoveredState state_;
-  bool is_from_history_ = false;  ///< the tree is the one in Git
-  bool is_renumbered_ = false;    ///< the state got new numbers, above those in Git
+  bool is_from_history_ = false;  ///< the tree was restored from the history
+  bool is_renumbered_ = false;    ///< the state was given a sequence number above the history's
 };
 
 }  // namespace vxs::daemon

@@ -1,4 +1,5 @@
-// Where the time of a start goes, for the log: after a crash every client waits for it.
+// Measures the steps of start-up for the log. Start-up time matters because all clients are blocked
+// while the daemon restarts after a crash.
 #pragma once
 
 #include <chrono>
@@ -7,11 +8,11 @@
 
 namespace vxs::daemon {
 
-/// One thread. Begins with the process: make it first in main().
+/// Not thread-safe. Timing starts on construction, so construct it first in main().
 class StartTimes {
  public:
   StartTimes();
-  /// Books the time since the last mark under the name `step`, one word.
+  /// Records the time since the previous mark as the duration of `step`, which is a single word.
   void mark(std::string_view step);
   /// Returns the total time, and the wall-clock and CPU time of each step, as one log line.
   [[nodiscard]] std::string sentence() const;

@@ -1,4 +1,5 @@
-// Everything the daemon can be told, after options, environment, file and defaults were merged.
+// The daemon's settings, after merging the command line, environment, configuration file and
+// defaults.
 #pragma once
 
 #include <array>
@@ -15,133 +16,131 @@
 
 namespace vxs::config {
 
-/// What becomes of the state of an earlier boot.
+/// What to do with the state from a previous boot (--on-reboot).
 enum class AfterReboot : std::uint8_t {
-  kAuto,   ///< kEmpty where Xen is present, kKeep elsewhere (default)
-  kEmpty,  ///< state of another boot is history only
-  kKeep,   ///< go on with it
+  kAuto,   ///< kReset if Xen is present, otherwise kRestore (default)
+  kEmpty,  ///< start with an empty store; the old state remains only in the history
+  kKeep,   ///< continue with the old state
 };
 
-/// Patterns in Config::redact: each is held against every change.
+/// Maximum number of patterns in Config::redact. Every change is matched against each pattern.
 inline constexpr std::size_t kMaxRedact = 100;
 
-/// Nodes in which toolstacks and guest tools keep secrets, as patterns: passwords of VNC displays
-/// (libxl has each in the back-end, in its own copy of that, and below /vm), and what users copy on
-/// a desktop in a guest.
+/// Patterns for nodes in which toolstacks and guest tools store secrets: VNC passwords (libxl
+/// stores each one in the backend, in its own copy of the backend and under /vm) and the clipboard
+/// contents of guest desktops.
 inline constexpr std::array<std::string_view, 3> kSecrets{
     "/**/vncpasswd", "/local/domain/*/data/report_clipboard", "/local/domain/*/data/set_clipboard"};
 
-/// --xen.
+/// Whether to serve Xen guests (--xen).
 enum class XenMode : std::uint8_t {
-  kAuto,  ///< look for an event-channel device (default)
-  kOn,    ///< fail without
-  kOff,   ///< sockets only, do not look
+  kAuto,  ///< serve guests if an event channel device exists (default)
+  kOn,    ///< fail to start without Xen
+  kOff,   ///< serve socket clients only, without probing for Xen
 };
 
 /// The least severe messages that are logged (--log-level).
 enum class LogLevel : std::uint8_t { kError, kWarning, kInfo, kDebug };
 
-/// Plain values. Every path is absolute. Built by parse_config() (options.hh) or resolve()
-/// (settings.hh); the initialisers here are the defaults of what has a fixed one.
+/// Built by parse_config() (options.hh) or resolve() (settings.hh), which make all paths absolute.
+/// The member initialisers are the defaults of the settings that have a fixed default.
 struct Config {
-  /// The TOML file that was read; empty if none. --config, else
-  /// /etc/vxenstored/vxenstored.toml if it exists.
+  /// The TOML file that was read: --config, otherwise /etc/vxenstored/vxenstored.toml if it exists.
+  /// Empty if there is none.
   std::string config_file;
-  /// What it said.
+  /// The contents of config_file.
   std::string config_text;
-  /// The same of the file that the settings are from which need a restart: of an earlier one, if a
-  /// daemon died since (after_crash()).
+  /// Name and contents of the file that supplied the settings that require a restart. After a
+  /// crash, this can be an earlier version of the file (see merge_after_crash()).
   std::string start_file;
   std::string start_text;
-  /// Run directory. $XENSTORED_RUNDIR, else run-dir of the file, else /var/run/xenstored (A1).
+  /// Run directory: $XENSTORED_RUNDIR, then `run-dir` in the file, then /var/run/xenstored (A1).
   std::string run_dir;
-  /// Listening socket. $XENSTORED_PATH, else socket of the file, else <run_dir>/socket (A1).
+  /// Listening socket: $XENSTORED_PATH, then `socket` in the file, then <run_dir>/socket (A1).
   std::string socket_path;
-  /// Where the pid is written; empty (default): nowhere.
+  /// Path of the pid file. Empty (the default) if none is written.
   std::string pid_file;
-  /// State that survives: Git history, locks. --state-dir, else the file, else
-  /// $XENSTORED_RUNDIR/state if that variable is set, else /var/lib/vxenstored.
+  /// Directory for persistent state (Git history and locks): --state-dir, then `state-dir` in the
+  /// file, then $XENSTORED_RUNDIR/state if that variable is set, then /var/lib/vxenstored.
   std::string state_dir;
-  /// Journal and checkpoints. --journal-dir, else the file, else <run_dir>/journal for
-  /// durability memory, process and quorum, <state_dir>/journal for disk.
+  /// Directory for the journal and checkpoints: --journal-dir, then `journal-dir` in the file.
+  /// Defaults to <state_dir>/journal with durability disk, and otherwise to <run_dir>/journal.
   std::string journal_dir;
-  /// Relative trace file names (-T, CONTROL logfile) are under it. Default /var/lib/xen/xenstore.
+  /// Base directory for relative trace file names (-T, CONTROL logfile). Defaults to
+  /// /var/lib/xen/xenstore.
   std::string log_dir;
-  /// Trace file, absolute; empty (default): no trace.
+  /// Path of the trace file. Empty (the default) disables tracing.
   std::string trace_file;
-  /// Trace switches "+io", "-obj", … to apply in this order to the default, obj and io (I10).
+  /// Trace switches such as "+io" or "-obj", applied in order to the default set, obj and io (I10).
   std::vector<std::string> trace_control;
 
   LogLevel log_level = LogLevel::kInfo;
 
-  /// Fork into the background. Default true; -N makes it false.
+  /// Fork into the background. Cleared by -N.
   bool daemonize = true;
-  /// -U: this process was a C daemon until now, which left its state and descriptors (hot swap).
+  /// -U: C xenstored executed this binary and left its state and descriptors for it (hot swap).
   bool live_update = false;
-  /// -K: keep the nodes of a domain that died. Default false.
+  /// -K: keep the nodes of destroyed domains.
   bool keep_orphans = false;
-  /// Write the Git history. Default true.
+  /// Record changes in the Git history.
   bool history = true;
-  /// What the Git history leaves free of its file system.
+  /// Space that the history must leave free on its file system.
   store::KeepFree keep_free;
-  /// The most that the Git history may take of its file system. 0 MiB: no limit.
+  /// Maximum size of the history, relative to its file system. 0 MiB means unlimited.
   store::KeepFree history_size{.percent = 10, .mib = 8192};
-  /// Paths whose values are not written to the Git history (protocol/path_glob.hh); at most
-  /// kMaxRedact. Default: none.
+  /// Patterns (protocol/path_glob.hh) for paths whose values are not written to the history. At
+  /// most kMaxRedactPatterns.
   std::vector<std::string> redact;
-  /// Also redacts kSecrets, and masks credentials inside other values. Default true.
+  /// Also redact kSecretPatterns, and mask credentials inside other values.
   bool redact_secrets = true;
-  /// Per-guest history quota, a token bucket: its capacity (0: unlimited) and its refill rate.
+  /// Per-guest history quota, a token bucket: its capacity (0 means unlimited) and its refill rate.
   std::uint64_t guest_burst_bytes = std::uint64_t{64} << 20U;
   std::uint64_t guest_bytes_per_day = std::uint64_t{100} << 20U;
-  /// When a reply may leave. Default process.
+  /// Which failures a write must be able to survive before it is acknowledged.
   store::Durability durability = store::Durability::kProcess;
-  /// Default auto.
   AfterReboot after_reboot = AfterReboot::kAuto;
-  /// Default auto.
   XenMode xen = XenMode::kAuto;
-  /// Clients stay connected when the daemon dies and is started again; false: they are
-  /// disconnected. Default true; false with durability memory, which has nothing for them to come
-  /// back to.
+  /// Keep clients connected when the daemon crashes and is restarted. Always false with durability
+  /// memory, because the state that they were using does not survive the crash.
   bool keep_connections = true;
-  /// Sockets are sent all of a directory in one reply, also where that is over 4,096 bytes. Default
-  /// false.
+  /// Send socket clients a whole directory listing in one reply even if it exceeds 4,096 bytes.
   bool long_directories = false;
-  /// Bytes all journal segments may have together. Default: 256 MiB or a tenth of the machine's
-  /// memory, whichever is less; at least 64 MiB.
+  /// Maximum total size of the journal segments. resolve() defaults it to a tenth of the host's
+  /// memory, clamped to between 64 MiB and 256 MiB, and reduces that on a small file system.
   std::uint64_t journal_budget_bytes = 256U << 20;
-  /// A replicator copies the journal to other machines (journal of [replication]), so that a
-  /// segment is small. Default false; true with durability quorum.
+  /// The journal is replicated to other hosts (`journal` in [replication]), which calls for small
+  /// segments. Always true with durability quorum.
   bool journal_is_copied = false;
-  /// -m: the domain the daemon runs in. Default 0.
+  /// -m: the domain in which the daemon runs.
   DomId store_domid = 0;
-  /// -p: the domain that may do everything. Default 0.
+  /// -p: the privileged control domain.
   DomId control_domid = 0;
-  /// -e: the remote port of the store domain's own ring, instead of what the kernel says; 0
-  /// (default): ask the kernel.
+  /// -e: the remote event channel port of the store domain's own ring. If 0, the daemon queries the
+  /// kernel.
   std::uint32_t own_event = 0;
-  /// How long a watch event is kept for a ring that takes none (-w watch-event). Default 20 s;
-  /// 0: for ever.
+  /// -w watch-event: how long a watch event stays queued for a guest that is not reading its ring.
+  /// 0 means indefinitely.
   std::chrono::seconds watch_event_timeout{20};
-  /// How long a live update's new program may take until it serves (-w update). Default 10 s.
+  /// -w update: how long the new daemon of a live update may take to start serving.
   std::chrono::seconds update_timeout{10};
-  /// Global quota values (G).
+  /// Global quota values (conformance G).
   QuotaSettings quotas;
 
-  /// Sentences for the log: options that no longer do anything (I2), and the like.
+  /// Warnings to log at start-up, for example about obsolete options (I2).
   std::vector<std::string> warnings;
 
-  /// All patterns whose values stay out of history.
+  /// Returns all redaction rules: `redact`, plus the built-in ones if `redact_secrets` is set.
   [[nodiscard]] std::vector<std::string> redacted() const;
-  /// The bare Git repository: <state_dir>/history.git.
+  /// Returns the path of the bare Git repository.
   [[nodiscard]] std::string history_dir() const { return state_dir + "/history.git"; }
-  /// `history_size` on a file system that says `space`: at least 64 MiB, as a day of a quiet host
-  /// takes; 0: any amount.
+  /// Returns `history_max_size` in bytes for a file system of the given size, or 0 if unlimited.
+  /// The minimum is 64 MiB, which is about one day of history on a quiet host.
   [[nodiscard]] std::uint64_t history_bytes(const store::Space& space) const noexcept {
     const std::uint64_t bytes = history_size.bytes(space);
     return bytes == 0 ? 0 : std::max(bytes, std::uint64_t{64} << 20U);
   }
-  /// Resolves kAuto: `xen_present` is what the probe of the event-channel device found.
+  /// Returns whether to restore the state of a previous boot. `xen_present`, the result of probing
+  /// for the event channel device, resolves OnReboot::kAuto.
   [[nodiscard]] bool keep_after_reboot(bool xen_present) const noexcept;
 };
 

@@ -1,4 +1,4 @@
-// The TOML file. Only this file includes toml++.
+// Parses the TOML configuration file. This is the only file that includes toml++.
 #define TOML_EXCEPTIONS 0
 #include <toml++/toml.h>
 
@@ -91,7 +91,8 @@ class Reader {
     prefix_.clear();
   }
 
-  /// Tests the current key, and records `name` as a possible suggestion for unknown().
+  /// Returns true if the current key is `name`, and records `name` as a possible suggestion for
+  /// report_unknown_key().
   bool key_is(std::string_view name) {
     candidates_.push_back(name);
     return key_ == name;

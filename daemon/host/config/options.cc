@@ -32,8 +32,8 @@ CLI::ValidationError invalid_value(const std::string& option, const std::string&
                               std::string(expected));
 }
 
-/// An option with one argument. The function runs at once, so that the order on the command line
-/// decides (-E 5 -Q nodes=7), and of several the last one counts, as with getopt.
+/// Adds an option with one argument. `on_value` runs as soon as the option is parsed, so that later
+/// options override earlier ones as they do with getopt (-E 5 -Q nodes=7).
 void add_value(CLI::App& app, const char* names, const char* argument, const char* help,
                OnValue on_value) {
   app.add_option_function<std::string>(names, std::move(on_value), help)
@@ -118,7 +118,7 @@ void add_files_and_form(CLI::App& app, std::optional<std::string>& config_file, 
   add_value(app, "--config", "FILE",
             "Read the configuration from FILE (default /etc/vxenstored/vxenstored.toml)",
             [&](const std::string& file) { config_file = file; });
-  // check_config() acts on this flag.
+  // This flag is handled by check_config().
   app.add_flag_callback(
       kCheckOption, [] {}, "Validate the command line and the configuration file, then exit");
   add_word(app, "--log-level", "LEVEL",
@@ -224,7 +224,7 @@ void add_quotas(CLI::App& app, Config& config) {
       });
 }
 
-/// Options the C daemon had once and site configurations still have (I2).
+/// Accepts options that C xenstored has removed but that site configurations still pass (I2).
 void add_removed(CLI::App& app, std::vector<std::string>& warnings) {
   const auto warn = [&warnings](const std::string& names) {
     warnings.push_back("option " + names + " is obsolete and ignored");
@@ -269,7 +269,8 @@ EarlyExit usage_error(const std::string& text) {
       std::string(kProgram) + ": " + text + "\nTry '" + std::string(kProgram) + " --help'.\n", 1};
 }
 
-/// Is read twice: to learn the file's name, and then over what the file says.
+/// The command line is parsed twice: first to find the configuration file, and then again to
+/// override the values from that file.
 class CommandLine {
  public:
   CommandLine(int argc, const char* const* argv) : argc_(argc), argv_(argv) {
@@ -287,8 +288,9 @@ class CommandLine {
     try {
       app_.parse(argc_, argv_);
     } catch (const CLI::CallForHelp&) {
-      // oxenstored asks a program whether it could go on for it by its help, with the options of
-      // its own kind: who says yes is given its place, and knows nothing of its state.
+      // oxenstored probes a live update candidate by running it with its own options plus --help,
+      // and executes it if that succeeds. Reject invalid options even with --help, or this binary
+      // could be executed without being able to load oxenstored's state.
       const auto asks_for_help = [](std::string_view word) {
         return word == "-H" || word == "--help";
       };
@@ -307,7 +309,7 @@ class CommandLine {
     return {};
   }
 
-  /// REQUIRES: read(). `file`: to be read in the place of the one that it names.
+  /// Builds the Config. A non-empty `file` overrides --config. REQUIRES: parse() has succeeded.
   tl::expected<Config, ConfigError> configure(const Environment& environment,
                                               const std::string& file = {}) {
     assert(app_.parsed());

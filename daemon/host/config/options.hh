@@ -1,4 +1,4 @@
-// The command line (conformance I1, I2).
+// Parses the daemon's command line (conformance I1, I2).
 #pragma once
 
 #include <optional>
@@ -11,22 +11,24 @@
 
 namespace vxs::config {
 
-/// The program is to print `text` (standard output if exit_code is 0, else standard error) and
-/// to exit: --help, --version, a usage error, a bad file.
+/// Tells the caller to print `text` and exit, after --help, --version, a usage error or an invalid
+/// configuration file. The text belongs on standard output if exit_code is 0, otherwise on standard
+/// error.
 struct EarlyExit {
   std::string text;  ///< ends with a newline
   int exit_code = 0;
 };
 
-/// Names the directory in which the command line was given, for a daemon that was started
-/// elsewhere.
+/// Environment variable that holds the original working directory, so that a daemon restarted from
+/// another directory resolves relative paths on its command line in the same way.
 inline constexpr const char* kDirectoryVariable = "VXENSTORED_WORKING_DIRECTORY";
 
-/// Reads the variables, the working directory and the memory size of this process.
+/// Reads this process's environment variables and working directory, and the host's memory size.
 [[nodiscard]] Environment process_environment();
 
-/// Options, environment, file and defaults become a Config. Bad values, unknown options and
-/// positional arguments give exit code 1. Touches nothing but the configuration file.
+/// Builds a Config from the command line, environment, configuration file and defaults. Invalid
+/// values, unknown options and positional arguments result in exit code 1. Reads the configuration
+/// file and has no side effects.
 [[nodiscard]] tl::expected<Config, EarlyExit> parse_config(int argc, const char* const* argv,
                                                            const Environment& environment);
 
@@ -35,10 +37,10 @@ inline constexpr const char* kDirectoryVariable = "VXENSTORED_WORKING_DIRECTORY"
 [[nodiscard]] std::optional<EarlyExit> check_config(int argc, const char* const* argv,
                                                     const Environment& environment);
 
-/// parse_config() once more, for a file that may have changed. `config_file`: the one that was read
-/// before (Config::config_file), which has to be there still; empty: there was none, and the
-/// default one is read if it exists by now. Errors: those of resolve(), as the command line was
-/// good before.
+/// Like parse_config(), for reloading a file that may have changed. `config_file` is the file that
+/// was read before (Config::config_file), and it must still exist. If it is empty, the default file
+/// is read if that exists now. The command line was already validated, so only the errors of
+/// resolve() are expected.
 [[nodiscard]] tl::expected<Config, ConfigError> parse_config_again(int argc,
                                                                    const char* const* argv,
                                                                    const Environment& environment,

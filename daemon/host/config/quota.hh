@@ -1,4 +1,4 @@
-// The quotas a domain can have (conformance G): names, defaults, limits of one set of values.
+// Names, defaults and values of the per-domain quotas (conformance G).
 #pragma once
 
 #include <array>
@@ -10,48 +10,50 @@
 
 namespace vxs::config {
 
-/// One resource that is limited per domain. The order is that of CONTROL quota and GET_QUOTA.
+/// A resource that is limited per domain. CONTROL quota and GET_QUOTA list them in this order.
 enum class Quota : std::uint8_t {
-  kNodes,             ///< nodes owned; count
-  kWatches,           ///< watches of a connection; count
-  kOutstanding,       ///< requests whose effects are not completely written (G5); count
-  kMemory,            ///< memory accounted to a domain (G6); bytes
-  kTransactions,      ///< open transactions; count
-  kTransactionNodes,  ///< distinct nodes a transaction touched; count
-  kNodePermissions,   ///< entries of one SET_PERMS; count
-  kPathMax,           ///< length of a path without /local/domain/<n>/ (C5); bytes
-  kNodeSize,          ///< size of one node by the formula of table G; bytes
-  kSoftMemory,        ///< as kMemory, but only warns; bytes
+  kNodes,             ///< number of nodes owned
+  kWatches,           ///< number of watches on a connection
+  kOutstanding,       ///< number of requests with an undelivered reply or watch event (G5)
+  kMemory,            ///< bytes of memory accounted to a domain (G6)
+  kTransactions,      ///< number of open transactions
+  kTransactionNodes,  ///< number of distinct nodes accessed by a transaction
+  kNodePermissions,   ///< number of entries in one SET_PERMS request
+  kPathMax,           ///< bytes in a path, excluding /local/domain/<n>/ (C5)
+  kNodeSize,          ///< bytes in one node, by the formula in conformance table G
+  kSoftMemory,        ///< like kMemory, but exceeding it only logs a warning
 };
 inline constexpr std::size_t kQuotaCount = 10;
 
-/// The largest value a quota can be given: the C daemon keeps them in an int.
+/// The maximum value of a quota. C xenstored stores quotas in an int.
 inline constexpr std::uint32_t kQuotaValueMax = 0x7FFFFFFF;
 
-/// What is known of a quota without looking at any domain.
+/// The static description of a quota.
 struct QuotaInfo {
   Quota quota;
-  std::string_view name;   ///< as in GET_QUOTA, "soft-" included
-  std::string_view alias;  ///< older name of the same thing (C17, usage text); may be empty
+  std::string_view name;   ///< as in GET_QUOTA, including any "soft-" prefix
+  std::string_view alias;  ///< older name used in C xenstored 4.17 or its usage text; may be empty
   std::uint32_t default_value;
-  std::string_view description;  ///< for CONTROL quota and the documents; no NUL, no newline
-  bool soft;                     ///< exceeding it only warns
+  std::string_view description;  ///< for CONTROL quota and the docs; contains no NUL or newline
+  bool soft;                     ///< exceeding it only logs a warning
 };
 
-/// All quotas, in the order of the enum.
+/// Returns all quotas in enum order.
 [[nodiscard]] std::span<const QuotaInfo, kQuotaCount> quota_infos() noexcept;
 [[nodiscard]] const QuotaInfo& quota_info(Quota quota) noexcept;
 
-/// By GET_QUOTA name ("nodes", "soft-memory") or alias ("permissions", "path-length").
+/// Looks up a quota by GET_QUOTA name ("nodes", "soft-memory") or alias ("permissions",
+/// "path-length").
 [[nodiscard]] std::optional<Quota> quota_from_name(std::string_view name) noexcept;
-/// By the name without "soft-", as -q and CONTROL quota-soft have it ("memory").
+/// Looks up a soft quota by its name without "soft-" ("memory"), as used by -q and CONTROL
+/// quota-soft.
 [[nodiscard]] std::optional<Quota> soft_quota_from_name(std::string_view name) noexcept;
 
-/// One value per quota; 0 means unlimited. A plain value: copied from the globals into a domain.
+/// One value per quota; 0 means unlimited. Each domain gets its own copy of the global settings.
 struct QuotaSettings {
   std::array<std::uint32_t, kQuotaCount> values;
 
-  /// The defaults of table G.
+  /// Initialises each quota to its default from conformance table G.
   QuotaSettings() noexcept;
   [[nodiscard]] std::uint32_t operator[](Quota quota) const noexcept {
     return values[static_cast<std::size_t>(quota)];

@@ -14,16 +14,16 @@ namespace {
 
 constexpr std::uint64_t kJournalBudgetMax = 256ULL << 20;
 constexpr std::uint64_t kJournalBudgetMin = 64ULL << 20;
-/// On however small a file system.
+/// Lower bound of the default, however small the file system is.
 constexpr std::uint64_t kJournalBudgetLeast = 4ULL << 20;
-// C caps -M at the protocol's own limit; "unlimited" can mean no more than that.
+// C xenstored caps -M at the protocol limit, so "unlimited" also means this value.
 constexpr std::uint32_t kPathLimit = 2048;
 
 std::string absolute(const std::string& path, const std::string& base) {
   return (std::filesystem::path(base) / path).lexically_normal().string();
 }
 
-/// Relative names in what was said so far begin at `base`.
+/// Resolves the relative paths in `config` against `base`.
 void make_absolute(Config& config, const std::string& base) {
   for (std::string* const path : {&config.run_dir, &config.socket_path, &config.pid_file,
                                   &config.state_dir, &config.journal_dir, &config.log_dir}) {
@@ -44,7 +44,7 @@ void fill_in_locations(const Environment& environment, Config& config) {
   const bool on_disk = config.durability == store::Durability::kDisk;
   unless_said(config.journal_dir, (on_disk ? config.state_dir : config.run_dir) + "/journal");
   unless_said(config.log_dir, "/var/lib/xen/xenstore");
-  // Unlike the others a relative trace file has a home of its own (I12).
+  // Unlike the other paths, a relative trace file is resolved against the log directory (I12).
   if (!config.trace_file.empty()) config.trace_file = absolute(config.trace_file, config.log_dir);
 }
 
@@ -53,13 +53,14 @@ std::uint64_t default_journal_budget(const Environment& environment, const std::
   if (environment.memory_bytes != 0) {
     budget = std::clamp(environment.memory_bytes / 10, kJournalBudgetMin, kJournalBudgetMax);
   }
-  // /run is a tenth of the memory, too, and everybody's.
+  // /run is typically also a tenth of memory and is shared with other services, so use at most a
+  // quarter of the file system.
   const std::uint64_t disk = environment.disk_bytes(journal);
   return disk == 0 ? budget : std::clamp(disk / 4, kJournalBudgetLeast, budget);
 }
 
-/// A store with durability quorum has no guests, and its state is not this host's: another boot of
-/// it changes nothing.
+/// Validates and adjusts the settings for durability quorum. An HA store has no guests, and its
+/// state is independent of this host, so a reboot must not reset it.
 tl::expected<void, ConfigError> fit_to_quorum(Config& config) {
   if (config.xen == XenMode::kOn) {
     return tl::make_unexpected(
@@ -108,7 +109,7 @@ tl::expected<Config, ConfigError> resolve(const Options& options,
                                           const std::optional<std::string>& config_file,
                                           const Environment& environment) {
   Config config;
-  config.journal_budget_bytes = 0;  // until somebody says it
+  config.journal_budget_bytes = 0;  // 0 means not set; the default is computed below
   std::error_code ignored;
   if (config_file) {
     config.config_file = absolute(*config_file, environment.working_directory);

@@ -1,5 +1,5 @@
-// How file, environment and options become a Config. Each of them overrides the ones before it. A
-// setting that none of them names has a default.
+// Merges the sources of settings into a Config. In increasing order of precedence, they are the
+// defaults, the configuration file, the environment and the command line.
 #pragma once
 
 #include <cstdint>
@@ -14,46 +14,47 @@
 
 namespace vxs::config {
 
-/// The longest time limit that can be configured.
+/// The maximum value of a timeout, in seconds.
 inline constexpr std::uint32_t kSecondsMax = 1'000'000;
 
-/// What the process was born with, as far as the configuration looks at it. A value, so that tests
-/// choose it; process_environment() (options.hh) reads the real one.
+/// The properties of the process and host that affect the configuration. Tests supply their own
+/// values; process_environment() (options.hh) returns the real ones.
 struct Environment {
   std::optional<std::string> xenstored_path;    ///< $XENSTORED_PATH; empty counts as unset
   std::optional<std::string> xenstored_rundir;  ///< $XENSTORED_RUNDIR; empty counts as unset
-  std::string working_directory = "/";          ///< relative file names begin here
+  std::string working_directory = "/";          ///< base for relative paths
   std::string default_config_file = "/etc/vxenstored/vxenstored.toml";  ///< read if it exists
-  std::uint64_t memory_bytes = 0;  ///< of the machine; 0: unknown
-  /// The size of the file system on which a directory is, or would be made; 0: unknown.
+  std::uint64_t memory_bytes = 0;  ///< the host's total memory; 0 if unknown
+  /// Returns the size of the file system that contains, or would contain, `directory`; 0 if
+  /// unknown.
   std::uint64_t (*disk_bytes)(const std::string& directory) = [](const std::string&) {
     return std::uint64_t{0};
   };
-  /// What the configuration file says; it is not read then.
+  /// If set, used as the contents of the configuration file instead of reading it.
   std::optional<std::string> config_text{};
 };
 
-/// A sentence for the operator, "FILE:LINE: …" where a file is to blame.
+/// A message for the administrator. Starts with "FILE:LINE: " if the error is in a file.
 struct ConfigError {
   std::string text;
 };
 
-/// Writes into `config` what the text of a TOML file says. Unknown keys, wrong types and bad values
-/// are errors with file and line.
+/// Parses the TOML document `text` into `config`. Unknown keys, wrong types and invalid values are
+/// reported with `path` and the line number.
 [[nodiscard]] tl::expected<void, ConfigError> parse_text(const std::string& path,
                                                          std::string_view text, Config& config);
 
-/// What a daemon has that follows a dead one: `now`, but for what needs a restart, an orderly one,
-/// which is as in `started`.
+/// Returns the configuration for a daemon that is restarted after a crash: `current`, except that
+/// the settings that require a clean restart are taken from `startup`.
 [[nodiscard]] Config after_crash(Config now, const Config& started);
 
-/// What options say; may be empty. Relative names are from the working directory.
+/// Applies command-line options to a Config; may be empty. Relative paths are resolved against the
+/// working directory.
 using Options = std::function<void(Config&)>;
 
-/// Reads `config_file`, or the environment's default file if it exists and none is named, and
-/// merges: option before environment before file before default. For the daemon and for `vxs`,
-/// which has only some of the options. Errors: a file that cannot be read, those of parse_text(),
-/// and values that contradict each other.
+/// Reads `config_file`, or the environment's default file if none is given and that exists, and
+/// merges all sources. Used by the daemon and by `vxs`, which has only some of the options. Fails
+/// if the file cannot be read, if parse_text() fails or if settings conflict.
 [[nodiscard]] tl::expected<Config, ConfigError> resolve(
     const Options& options, const std::optional<std::string>& config_file,
     const Environment& environment);

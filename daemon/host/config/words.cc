@@ -8,7 +8,7 @@
 namespace vxs::config {
 namespace {
 
-/// Of a KeepFree that has only the other one.
+/// Placeholders for the unspecified part of a KeepFree that has only a size or only a percentage.
 constexpr std::uint32_t kAnyShare = 100;
 constexpr std::uint32_t kAnySize = ~std::uint32_t{0};
 

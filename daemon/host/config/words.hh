@@ -1,4 +1,5 @@
-// The words options and the file share, and numbers read strictly.
+// Parsing and formatting of the setting values shared by the command line and the configuration
+// file.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +14,7 @@ namespace vxs::config {
 /// Upper limit for journal-max-size, guest-burst and guest-rate: 1 TiB.
 inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 
-/// Each gives nothing for a word it does not know.
+/// Each of these returns nullopt for an unknown name.
 [[nodiscard]] std::optional<store::Durability> durability_from_word(std::string_view word) noexcept;
 [[nodiscard]] std::optional<AfterReboot> after_reboot_from_word(std::string_view word) noexcept;
 [[nodiscard]] std::optional<XenMode> xen_mode_from_word(std::string_view word) noexcept;
@@ -24,7 +25,7 @@ inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 /// rounded up to whole MiB.
 [[nodiscard]] std::optional<store::KeepFree> keep_free_from_word(std::string_view words);
 
-/// Returns nullopt if the result does not fit.
+/// Converts bytes to MiB, rounding up. Returns nullopt if the result does not fit.
 [[nodiscard]] std::optional<std::uint32_t> round_up_to_mib(std::uint64_t bytes) noexcept;
 /// Parses "SIZE/day", "SIZE/hour" or "0". Returns bytes per day, at most kMaxConfiguredSize.
 [[nodiscard]] std::optional<std::uint64_t> parse_daily_rate(std::string_view text);
@@ -32,13 +33,13 @@ inline constexpr std::uint64_t kMaxConfiguredSize = std::uint64_t{1} << 40U;
 [[nodiscard]] std::string format_exact_size(std::uint64_t bytes);
 [[nodiscard]] std::string_view to_string(LogLevel level) noexcept;
 
-/// The word that the options use for a value; "default" for a value that has no word.
+/// Returns the name used for a value on the command line, or "default" if it has none.
 [[nodiscard]] std::string_view durability_word(store::Durability durability) noexcept;
 [[nodiscard]] std::string_view after_reboot_word(AfterReboot after_reboot) noexcept;
 [[nodiscard]] std::string_view xen_mode_word(XenMode xen) noexcept;
 [[nodiscard]] std::string keep_free_word(store::KeepFree keep);
 
-/// The words allowed, for error messages.
+/// Descriptions of the valid values, for error messages.
 inline constexpr std::string_view kDurabilityWords = "memory, process, disk or quorum";
 inline constexpr std::string_view kAfterRebootWords = "reset or restore";
 inline constexpr std::string_view kXenWords = "auto, on or off";
@@ -49,11 +50,11 @@ inline constexpr std::string_view kOnOffWords = "on or off";
 inline constexpr std::string_view kKeepFreeWords =
     "a percentage up to 50% (\"5%\"), a size with a unit (\"500M\", \"2 GiB\") or both (\"5% 1G\")";
 
-/// A whole decimal number 0..max and nothing else: no sign, no space.
+/// Parses a decimal integer from 0 to `max`. Signs, spaces and trailing characters are rejected.
 [[nodiscard]] std::optional<std::uint32_t> parse_number(std::string_view text,
                                                         std::uint32_t max) noexcept;
 
-/// True for "+io", "-obj" and so on: a sign and one of obj io wrl acc tdb.
+/// True for "+io", "-obj" and so on: a sign followed by obj, io, wrl, acc or tdb.
 [[nodiscard]] bool is_trace_switch(std::string_view text) noexcept;
 
 }  // namespace vxs::config
