@@ -10,7 +10,7 @@ namespace {
 using store::parse_xen_path;
 using store::XenPath;
 
-// A guest may write states as often as it likes.
+// These limits bound memory use, because a guest can write state nodes arbitrarily often.
 constexpr std::size_t kMostSteps = 64;
 constexpr std::size_t kMostDevices = 512;
 
@@ -21,7 +21,7 @@ std::string joined(std::string_view device_class, std::string_view id) {
 void add_step(DeviceRecord& device, const Mark& mark, std::string what) {
   Step step{mark, 0, std::move(what)};
   if (!device.steps.empty()) step.took_us = mark.time_us - device.steps.back().mark.time_us;
-  // The first steps say how it began and the last ones how it ended.
+  // Drop a step from the middle: the first and last steps are the most informative.
   if (device.steps.size() == kMostSteps) {
     device.steps.erase(device.steps.begin() + kMostSteps / 2);
   }
@@ -33,7 +33,7 @@ std::string state_text(std::string_view state) {
   return name.empty() ? "invalid state \"" + std::string(state) + '"' : std::string(name);
 }
 
-/// Another attempt to connect the same device, after it was removed.
+/// Starts a new connection attempt, discarding the results of the previous one.
 void start_over(DeviceRecord& device, const Mark& mark) {
   device.made = mark;
   device.connected.reset();
@@ -72,7 +72,7 @@ void check_connection(DeviceRecord& device, const Mark& mark) {
   }
 }
 
-/// What an earlier life left.
+/// Loads a state node that an earlier domain instance left behind.
 void keep_state(End& end, const NodeChange& change) {
   end.exists = end.is_left_over = true;
   end.state = change.value.value_or("");
@@ -82,14 +82,14 @@ void keep_state(End& end, const NodeChange& change) {
 
 void remove_state(DeviceRecord& device, End& end, const Mark& mark) {
   if (end.is_left_over) {
-    end.state.clear();  // cleaned up, though late
+    end.state.clear();  // The orphaned node was cleaned up late.
   } else if (end.exists) {
     begin_end(device, mark);
   }
   end.exists = end.is_left_over = false;
 }
 
-/// The end was made, or somebody wrote its state.
+/// Handles the creation or modification of a state node.
 void set_state(DeviceRecord& device, bool is_front, const NodeChange& change) {
   End& end = is_front ? device.front : device.back;
   const std::string& state = *change.value;
@@ -111,7 +111,7 @@ void set_state(DeviceRecord& device, bool is_front, const NodeChange& change) {
   end.entered = change.mark;
   end.was_ready = end.was_ready || state == "2" || state == "3" || state == "4";
   const std::string what = (is_front ? "frontend " : "backend ") + state_text(state);
-  // Toolstacks make both ends at once: one line tells it.
+  // Toolstacks create the frontend and backend together, so report both as one step.
   const bool is_second = change.is_new && state == "1" && !device.steps.empty() &&
                          device.steps.back().mark.seq == change.mark.seq;
   if (!is_second) add_step(device, change.mark, what);
@@ -119,7 +119,7 @@ void set_state(DeviceRecord& device, bool is_front, const NodeChange& change) {
   check_connection(device, change.mark);
 }
 
-/// What the hotplug script says: "hotplug-status", and "hotplug-error" with the reason.
+/// Records the hotplug script's result: "hotplug-status", or "hotplug-error" with the reason.
 void note_hotplug(DeviceRecord& device, std::string_view key, const NodeChange& change) {
   const bool is_status = key == "hotplug-status";
   if (is_status) device.hotplug.reset();
@@ -132,7 +132,8 @@ void note_hotplug(DeviceRecord& device, std::string_view key, const NodeChange& 
 
 void set_key(DeviceRecord& device, std::string_view key, const NodeChange& change,
              bool is_left_over) {
-  if (device.ended && !change.value) return;  // what is removed with it was true until then
+  // Keep the last known values while the device is being removed.
+  if (device.ended && !change.value) return;
   if (change.value) {
     device.keys.insert_or_assign(std::string(key), *change.value);
   } else if (const auto found = device.keys.find(key); found != device.keys.end()) {
@@ -155,22 +156,24 @@ DeviceTable::DeviceTable(const Life& life) : domid_(life.domid) {
   for (const NodeChange& change : life.changes) note_pair(change);
   for (const NodeChange& change : life.left_over) apply(change, true);
   for (const NodeChange& change : life.changes) apply(change, false);
-  // What an earlier life left and nobody used again is no device of this one.
+  // Drop orphaned devices that this instance never reused.
   std::erase_if(devices_, [](const DeviceRecord& device) { return device.made.seq == 0; });
   std::ranges::stable_sort(devices_, {}, [](const DeviceRecord& each) { return each.made.seq; });
 }
 
-/// A back-end may have another class than its front-end: "qdisk" serves a "vbd".
+/// Records which frontend a backend belongs to. Their classes may differ: a "qdisk" backend serves
+/// a "vbd" frontend.
 void DeviceTable::note_pair(const NodeChange& change) {
   if (!change.value || !change.path.ends_with("/frontend")) return;
   const XenPath back = parse_xen_path(change.path);
   if (back.side != XenPath::Side::kBack || back.domid != domid_ || back.rest != "frontend") return;
-  // Toolstacks make pairs. A guest that makes one by itself serves nobody.
+  // Only toolstacks pair devices. Ignore a backend that a guest created under its own domain path.
   if (back.keeper != 0 && change.mark.by.domid == back.keeper) return;
   const XenPath front = parse_xen_path(*change.value);
-  // The first console has no handshake, and its front-end is no device.
+  // The primary console has no handshake, and its frontend is not under `device/`.
   const bool is_device = front.side == XenPath::Side::kFront;
-  // History shows only the beginning of a long path. Both ends have the same number.
+  // The history truncates long values. In that case use the backend's ID, which is the same as the
+  // frontend's.
   const bool is_cut = change.value->ends_with("…");
   if (is_cut && !is_device) return;
   const std::string_view id = is_cut ? back.device : front.device;
@@ -207,7 +210,7 @@ void DeviceTable::apply(const NodeChange& change, bool is_left_over) {
   }
   if (path.domid != domid_) return;
   const bool is_front = path.side == XenPath::Side::kFront;
-  // A guest may make directories in its home, but no devices.
+  // A guest can create directories under its domain path, but they do not count as devices.
   const bool by_guest = is_front && domid_ != 0 && change.mark.by.domid == domid_;
   DeviceRecord* const device =
       find(path.keeper, is_front, path.device_class, path.device, !by_guest);
@@ -222,7 +225,8 @@ void DeviceTable::apply(const NodeChange& change, bool is_left_over) {
     }
     note_permissions(end, end.directory_permissions, change);
   } else if (path.rest != "state") {
-    // A toolstack that stops here has made only this.
+    // Count the link to the other side as the start of the device: the toolstack may exit before it
+    // writes a state node.
     const bool is_begun = (path.rest == "backend" || path.rest == "frontend") && change.value;
     if (is_begun && !is_left_over && device->made.seq == 0) device->made = change.mark;
     if (!is_front) set_key(*device, path.rest, change, is_left_over);
@@ -236,7 +240,8 @@ void DeviceTable::apply(const NodeChange& change, bool is_left_over) {
   if (path.rest == "device-type" && change.value) device->is_cdrom = *change.value == "cdrom";
 }
 
-/// Drivers report to "error/" and the name of their node, below the home of their domain.
+/// Records a driver error. Drivers write errors to "error/<device path>/error" under their own
+/// domain path.
 void DeviceTable::apply_error(const NodeChange& change) {
   constexpr std::string_view kNode = "error/";
   constexpr std::string_view kValue = "/error";
@@ -248,13 +253,14 @@ void DeviceTable::apply_error(const NodeChange& change) {
   const XenPath end = parse_xen_path(node);
   const bool is_front = end.side == XenPath::Side::kFront;
   if ((!is_front && end.side != XenPath::Side::kBack) || end.domid != domid_) return;
-  // Each guest may write errors below its own home, also of devices that it does not serve.
+  // Any guest can write error nodes under its domain path, even for devices it does not serve.
+  // Accept backend errors only from the real backend.
   const auto pair = std::pair(end.keeper, joined(end.device_class, end.device));
   if (!is_front && !pairs_.contains(pair)) return;
   DeviceRecord* const device = find(end.keeper, is_front, end.device_class, end.device, false);
   if (device == nullptr || device->ended) return;
   End& side = is_front ? device->front : device->back;
-  if (side.error) return;  // what follows from the first one
+  if (side.error) return;  // Later errors are consequences of the first.
   side.error = change.mark;
   side.error_text = *change.value;
   add_step(*device, change.mark,

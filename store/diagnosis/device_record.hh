@@ -1,4 +1,5 @@
-// The two ends of each device of a VM, as they change. diagnosis.cc judges them.
+// Reconstructs the frontend and backend state of each of a VM's devices from the recorded changes.
+// The diagnosis rules take these records as input.
 #pragma once
 
 #include <functional>
@@ -14,43 +15,49 @@
 
 namespace vxs::diagnosis {
 
-/// The front-end's or back-end's directory.
+/// The state of a frontend or backend directory.
 struct End {
   bool exists = false;
-  bool is_left_over = false;  ///< its state is still that of an earlier life
-  bool has_replaced = false;  ///< it took the place of one that an earlier life left
-  bool was_ready = false;     ///< it was in InitWait or beyond in this attempt
-  std::string state;          ///< "4"
-  Mark entered;               ///< when it got that state
-  /// Of the directory and of its state. Empty: not known.
+  bool is_left_over = false;  ///< The state node was left behind by an earlier domain instance.
+  bool has_replaced = false;  ///< The state node replaced an orphaned one.
+  bool was_ready = false;     ///< Reached InitWait, Initialised or Connected in this attempt.
+  std::string state;          ///< Value of the state node, such as "4".
+  Mark entered;               ///< When the current state was entered.
+  /// Permissions of the directory and of its state node; empty if unknown.
   std::vector<protocol::PermEntry> directory_permissions, state_permissions;
-  std::optional<Mark> permissions_changed;  ///< after they were made
-  std::optional<Mark> error;                ///< the driver reported one
-  std::string error_text;                   ///< "2 reading script"
+  /// The last permission change after the nodes were created.
+  std::optional<Mark> permissions_changed;
+  std::optional<Mark> error;  ///< When the driver first reported an error.
+  std::string error_text;     ///< For example "2 reading script".
 };
 
+/// The most recent attempt to connect one device.
 struct DeviceRecord {
-  std::string device_class, id;  ///< as the front-end has them
-  std::string back_class;        ///< "qdisk" of a vbd that QEMU serves
-  Mark made;                     ///< the first node of this attempt; seq 0: none in this life
+  std::string device_class, id;  ///< As they appear in the frontend path.
+  /// The backend's class, which may differ: "qdisk" for a vbd that QEMU serves.
+  std::string back_class;
+  /// Creation of the first node of this attempt. `seq` is 0 if this instance has created none.
+  Mark made;
   End front, back;
-  std::map<std::string, std::string, std::less<>> keys;  ///< other nodes of the back-end
+  /// The backend's nodes other than `state`, by relative path.
+  std::map<std::string, std::string, std::less<>> keys;
   bool is_cdrom = false;
-  std::optional<Mark> hotplug;    ///< when hotplug-status said something
-  std::optional<Mark> connected;  ///< when both ends were
-  std::optional<Mark> lost;       ///< when one of them was no more
-  std::optional<Mark> ended;      ///< when the toolstack began to remove it
+  std::optional<Mark> hotplug;    ///< When the hotplug script last reported a status or an error.
+  std::optional<Mark> connected;  ///< When both sides first reached Connected.
+  std::optional<Mark> lost;       ///< When either side left Connected.
+  std::optional<Mark> ended;      ///< When the toolstack started to remove the device.
   std::vector<Step> steps;
 
   [[nodiscard]] std::string name() const { return store::device_name(device_class, id); }
-  /// The value of a back-end's node; "" if there is none.
+  /// Returns the value of a backend node, or "" if the node does not exist.
   [[nodiscard]] std::string_view key(std::string_view name) const;
 };
 
+/// Builds a DeviceRecord for each device of a domain instance by replaying its changes.
 class DeviceTable {
  public:
   explicit DeviceTable(const Life& life);
-  /// In the order in which they were added.
+  /// Returns the devices in the order in which they were added.
   [[nodiscard]] const std::vector<DeviceRecord>& devices() const noexcept { return devices_; }
 
  private:
@@ -61,7 +68,7 @@ class DeviceTable {
   void apply_error(const NodeChange& change);
 
   DomId domid_;
-  /// Keeper, class and id of a back-end to class and id of its front-end.
+  /// Maps a backend's domid and "class/id" to the class and ID of its frontend.
   std::map<std::pair<DomId, std::string>, std::pair<std::string, std::string>, std::less<>> pairs_;
   std::vector<DeviceRecord> devices_;
 };

@@ -20,7 +20,7 @@ std::string state_name(const std::string& state) {
 
 std::string dom(DomId domid) { return "dom" + std::to_string(domid); }
 
-/// Who serves the back-ends of a class, for a person to look at.
+/// Returns a hint that names the driver or process that serves backends of this class.
 std::string driver_of(std::string_view back_class) {
   constexpr std::array<std::pair<std::string_view, std::string_view>, 6> kDrivers{{
       {"vif", "Check that xen-netback is loaded"},
@@ -40,7 +40,7 @@ bool is_of_kernel(std::string_view back_class) {
   return back_class == "vif" || back_class == "vbd" || back_class == "pci" || back_class == "vscsi";
 }
 
-/// "vif-bridge" of "/etc/xen/scripts/vif-bridge".
+/// Names the script for a message: "hotplug script vif-bridge" for "/etc/xen/scripts/vif-bridge".
 std::string script_of(const DeviceRecord& device) {
   const std::string_view path = device.key("script");
   const std::string_view name = path.substr(path.rfind('/') + 1);
@@ -67,7 +67,8 @@ class Rules {
   [[nodiscard]] Finding event(Cause cause, const Mark& mark, std::string text) const {
     return {cause, device_.name(), std::move(text), mark.time_us, mark.time_us};
   }
-  /// Nothing happened since `mark`, and whoever waited would have given up after `limit`.
+  /// Returns a finding for a device that made no progress after `stamp`. The waiting side times out
+  /// after `limit` microseconds.
   [[nodiscard]] Finding silence(Cause cause, const Mark& mark, std::int64_t limit,
                                 std::string text) const {
     const std::int64_t patience = mark.time_us + limit;
@@ -77,7 +78,7 @@ class Rules {
     return finding;
   }
 
-  // --- what somebody says is wrong -------------------------------------------------
+  // Explicitly reported errors.
 
   [[nodiscard]] std::optional<Finding> first_error() const {
     std::vector<Finding> errors;
@@ -99,12 +100,12 @@ class Rules {
     return first == errors.end() ? std::nullopt : std::optional(*first);
   }
 
-  /// dom0's blkback opens the device that the script names in physical-device.
+  /// blkback opens the block device that the hotplug script writes to physical-device.
   [[nodiscard]] bool lacks_disk() const {
     return device_.back_class == "vbd" && device_.key("physical-device").empty();
   }
 
-  // --- what did not happen, in the order of a start --------------------------------
+  // Missing handshake steps, in start-up order.
 
   [[nodiscard]] std::optional<Finding> half_made() const {
     const bool has_front = !device_.front.state.empty();
@@ -147,7 +148,8 @@ class Rules {
                                 : lacks_disk() && has_script;
     if (!is_awaited || device_.hotplug || device_.back.state != "2") return std::nullopt;
     const Mark& since = device_.back.entered;
-    // libxl runs the script, and kills it at the limit. Only udev's go on while the guest runs.
+    // libxl runs the script and kills it on timeout, so if libxl did nothing it must have exited or
+    // hung. Only scripts started by udev can still be running while the guest runs.
     const bool is_orphan = !device_.ended && !vm_.guest_wrote &&
                            vm_.toolstack_us <= since.time_us &&
                            vm_.end_us > since.time_us + kHotplugLimit + kGrace;
@@ -209,7 +211,8 @@ class Rules {
   [[nodiscard]] std::optional<Finding> front_end_stuck() const {
     const std::string& state = device_.front.state;
     if (state == "1" || state == "2" || state == "3" || state == "4") return std::nullopt;
-    // Some drivers pass through Closed before they begin.
+    // Some drivers pass through Closed before they initialise, so do not blame the frontend if the
+    // guest shut down within a second.
     const auto& end = vm_.life.shut_down;
     if (end && end->time_us < device_.front.entered.time_us + kSecond) return std::nullopt;
     return event(Cause::kFrontendStuck, device_.front.entered,
@@ -260,9 +263,10 @@ Finding why_not_connected(const DeviceRecord& device, const VmFacts& vm) {
 bool is_optional(const DeviceRecord& device, const VmFacts& vm) {
   if (device.front.state != "1" || device.front.error || device.back.error) return false;
   const std::string& kind = device.device_class;
-  // Linux does not wait for these, and its HVM guests leave CDs and PCI devices to the emulation.
+  // Linux does not wait for these devices, and Linux HVM guests use emulated CD-ROM and PCI
+  // devices.
   if (kind == "vkbd" || kind == "vfb" || kind == "console") return true;
-  if (kind.starts_with("virtio")) return true;  // no handshake in Xenstore
+  if (kind.starts_with("virtio")) return true;  // Virtio has no Xenstore handshake.
   return vm.is_hvm && (device.is_cdrom || kind == "pci");
 }
 

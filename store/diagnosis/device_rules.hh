@@ -1,4 +1,5 @@
-// Why one device did not connect: a rule for each stage of the handshake, the earliest first.
+// Rules that explain why a device did not connect. There is one rule for each stage of the Xenbus
+// handshake, and they are tried in handshake order.
 #pragma once
 
 #include <cstdint>
@@ -11,24 +12,24 @@
 
 namespace vxs::diagnosis {
 
-/// What the rules need to know of the VM besides its device.
+/// Facts about the whole VM that the device rules need. Times are microseconds since 1970.
 struct VmFacts {
   const Life& life;
-  std::string toolstack;          ///< "xl[7963]", who made the VM
-  std::int64_t toolstack_us = 0;  ///< when it did something for the last time
-  bool guest_wrote = false;       ///< anything at all, or a device of it was used
+  std::string toolstack;          ///< The process that created the VM, such as "xl[7963]".
+  std::int64_t toolstack_us = 0;  ///< Time of the toolstack's last change.
+  bool guest_wrote = false;       ///< The guest wrote a node, or one of its frontends became ready.
   bool is_hvm = false;
-  std::int64_t end_us = 0;  ///< of the life, or of what is known of it
+  std::int64_t end_us = 0;  ///< End of the domain instance or of the observed period.
 };
 
-/// Why the device, which was never connected in its last attempt, was not.
+/// Returns the reason why `device` did not connect in its last attempt.
 [[nodiscard]] Finding why_not_connected(const DeviceRecord& device, const VmFacts& vm);
 
-/// What the hotplug script says is wrong; nothing if it does not. A back-end that does not wait for
-/// the script connects nevertheless, to nothing.
+/// Returns the error that the hotplug script reported, if any. This can apply to a connected
+/// device: a backend that does not wait for the script connects anyway, but does not work.
 [[nodiscard]] std::optional<Finding> script_error(const DeviceRecord& device);
 
-/// Whether the guest starts without a driver for it.
+/// Returns true if no guest driver claimed the device and the guest can start without it.
 [[nodiscard]] bool is_optional(const DeviceRecord& device, const VmFacts& vm);
 
 }  // namespace vxs::diagnosis

@@ -13,13 +13,15 @@ namespace {
 
 std::string home_of(const Life& life) { return "/local/domain/" + std::to_string(life.domid); }
 
-/// What several rules ask of the VM.
+/// State of the whole VM, shared by several rules.
 struct Vm {
   VmFacts facts;
   bool has_console = false;
-  bool is_removed = false;                ///< somebody removed its home
-  std::optional<Mark> removed{};          ///< when
-  std::optional<std::int64_t> stop_us{};  ///< somebody asked it to shut down, or it did so
+  bool is_removed = false;        ///< The domain path was removed and not recreated.
+  std::optional<Mark> removed{};  ///< The last removal of the domain path.
+  /// When a shutdown was requested or, failing that, the earliest time at which it may have
+  /// started.
+  std::optional<std::int64_t> stop_us{};
 };
 
 void note(Vm& vm, const NodeChange& change, const std::string& home) {
@@ -66,7 +68,7 @@ Finding of_vm(Cause cause, std::int64_t time_us, std::string text) {
   return {cause, "", std::move(text), time_us, time_us};
 }
 
-/// A toolstack that did not get as far as devices.
+/// Detects a toolstack that stopped before it started the guest or added any device.
 std::optional<Finding> toolstack_failure(const Vm& vm, bool has_devices) {
   const VmFacts& facts = vm.facts;
   const Life& life = facts.life;
@@ -84,7 +86,7 @@ std::optional<Finding> toolstack_failure(const Vm& vm, bool has_devices) {
                    "; the domain's nodes were not cleaned up");
 }
 
-/// A connected device that the VM has no more, though it runs on.
+/// Detects a device that was disconnected while the VM kept running.
 std::optional<Finding> loss_of(const DeviceRecord& device, const Vm& vm) {
   if (!device.lost || (device.ended && device.ended->time_us <= device.lost->time_us)) {
     return std::nullopt;
@@ -98,7 +100,8 @@ std::optional<Finding> loss_of(const DeviceRecord& device, const Vm& vm) {
   return Finding{Cause::kDisconnected, device.name(), text, lost.time_us, lost.time_us};
 }
 
-/// Nobody removed the nodes of a VM that is gone: who made it was gone before.
+/// Attributes a timeout to the toolstack if the domain was destroyed but the device's nodes were
+/// never removed. In that case the toolstack had already exited or hung.
 void blame_dead_toolstack(Finding& finding, const DeviceRecord& device, const Vm& vm) {
   const Life& life = vm.facts.life;
   const bool is_silence =

@@ -1,5 +1,6 @@
-// Why a VM did not start, or has no network: rules over what its toolstack, its drivers and the
-// hotplug scripts wrote to Xenstore. Pure: no clock, no repository. README.md has the rules.
+// Explains why a VM did not start or why a device does not work, by applying rules to the nodes
+// that the toolstack, drivers and hotplug scripts wrote. The code is pure: it reads neither the
+// clock nor the repository. README.md lists the rules.
 #pragma once
 
 #include <optional>
@@ -12,65 +13,72 @@
 
 namespace vxs::diagnosis {
 
-/// In the order in which a start goes through them: of two failures at one time the first counts.
+/// Failure causes, in start-up order. If two failures have the same time, the earlier enumerator
+/// wins.
 enum class Cause : std::uint8_t {
-  kLeftOver,         ///< nodes of an earlier life of the domid were in the way
-  kToolstackGaveUp,  ///< it removed the VM before there was a device that failed
-  kToolstackDied,    ///< it stopped in the middle, and what it had made stays
-  kBackendAbsent,    ///< no driver took the back-end
-  kBackendError,     ///< the back-end's driver says what is wrong
-  kHotplugError,     ///< the hotplug script says what is wrong
-  kNoImage,          ///< the script found no disk
-  kHotplugHung,      ///< the script did not end
-  kNoPermission,     ///< the guest may not use its own front-end
-  kFrontendStuck,    ///< the front-end is in a state in which no driver begins
-  kFrontendError,    ///< the guest's driver says what is wrong
-  kGuestCrashed,     ///< before the device was connected
-  kGuestStopped,     ///< likewise, by itself and in order
-  kFrontendSilent,   ///< the guest's driver never answered, or no more
-  kBackendSilent,    ///< the back-end did not answer the guest's driver
-  kDisconnected,     ///< it was connected, and the VM runs on without it
+  kLeftOver,         ///< Nodes of an earlier instance of the domid still existed.
+  kToolstackGaveUp,  ///< The toolstack removed the VM before any device failed.
+  kToolstackDied,    ///< The toolstack exited or hung during setup and did not clean up.
+  kBackendAbsent,    ///< No driver claimed the backend.
+  kBackendError,     ///< The backend driver reported an error or closed.
+  kHotplugError,     ///< The hotplug script reported an error.
+  kNoImage,          ///< The hotplug script found no disk.
+  kHotplugHung,      ///< The hotplug script did not finish.
+  kNoPermission,     ///< The guest cannot access its frontend or the backend's state.
+  kFrontendStuck,    ///< The frontend is in a state from which no driver starts.
+  kFrontendError,    ///< The frontend driver reported an error.
+  kGuestCrashed,     ///< The guest crashed before the device connected.
+  kGuestStopped,     ///< The guest shut down cleanly before the device connected.
+  kFrontendSilent,   ///< The frontend driver never responded, or stalled.
+  kBackendSilent,    ///< The backend did not respond to the frontend driver.
+  kDisconnected,     ///< The device connected, then closed while the VM was running.
 };
-/// "hotplug_error": a stable name for programs.
+/// Returns the stable, machine-readable name of a cause, such as "hotplug_error".
 [[nodiscard]] std::string_view cause_name(Cause cause) noexcept;
 
+/// One failure. Times are microseconds since 1970.
 struct Finding {
   Cause cause = Cause::kFrontendSilent;
-  std::string device;        ///< "vif0"; "": the VM as a whole
-  std::string text;          ///< a sentence without a full stop; any bytes
-  std::int64_t time_us = 0;  ///< when it had failed; of a silence: when patience ended, or the life
-  std::int64_t since_us = 0;  ///< of a silence: when the waiting began
-  /// The time at which the waiting side will give up. Nothing: the waiting is over.
+  std::string device;  ///< For example "vif0"; empty if the failure affects the whole VM.
+  std::string text;    ///< Explanation without a final full stop. Not escaped.
+  /// Time of the failure. For a timeout, this is the deadline or the end of the observed period,
+  /// whichever is earlier.
+  std::int64_t time_us = 0;
+  std::int64_t since_us = 0;  ///< For a timeout, when the wait started; otherwise `time_us`.
+  /// When the waiting side will time out; nullopt if it is no longer waiting.
   std::optional<std::int64_t> patience_us{};
 };
 
-/// The step with which the toolstack takes a device away.
+/// Description of the step in which the toolstack removes a device.
 inline constexpr std::string_view kRemoved = "removed";
 
-/// What a device went through: "frontend Connected", "hotplug error".
+/// One step of a device's handshake, such as "frontend Connected" or "hotplug error".
 struct Step {
   Mark mark;
-  std::int64_t took_us = 0;  ///< since the step before; 0 for the first
+  std::int64_t took_us = 0;  ///< Time since the previous step; 0 for the first.
   std::string what;
 };
 
 struct Device {
   enum class Outcome : std::uint8_t {
     kConnected,
-    kRemoved,    ///< was connected, and the toolstack took it away
-    kNotNeeded,  ///< the guest has no driver for it, and starts without
+    kRemoved,    ///< Connected, then removed by the toolstack.
+    kNotNeeded,  ///< Optional, and not claimed by a guest driver.
     kFailed,
   };
-  std::string device_class, id;  ///< "vif", "0"
+  std::string device_class, id;  ///< For example "vif" and "0".
   Outcome outcome = Outcome::kFailed;
-  std::vector<Step> steps;  ///< of the last attempt; those in the middle are missing if very many
-  std::optional<std::int64_t> connected_us;  ///< from its first node to both ends Connected
+  /// Steps of the last attempt. If there are too many, the middle ones are dropped.
+  std::vector<Step> steps;
+  /// Time from the creation of the first node until both sides were Connected.
+  std::optional<std::int64_t> connected_us;
   [[nodiscard]] std::string name() const { return store::device_name(device_class, id); }
 };
 
 struct Diagnosis {
-  std::vector<Device> devices;   ///< in the order in which they were added
-  std::optional<Finding> cause;  ///< nothing: the VM started, and has all it needs
+  std::vector<Device> devices;  ///< In the order in which they were added.
+  /// The earliest failure; nullopt if the VM started with all required devices.
+  std::optional<Finding> cause;
 };
 
 [[nodiscard]] Diagnosis diagnose(const Life& life);

@@ -1,4 +1,4 @@
-// What Xenstore's history tells of one life of a VM: the input of diagnose().
+// The input of diagnose(): the recorded Xenstore changes and domain events of one domain instance.
 #pragma once
 
 #include <cstdint>
@@ -14,44 +14,50 @@ namespace vxs::diagnosis {
 /// The author of a change.
 struct Actor {
   DomId domid = 0;
-  std::string name;  ///< "xl[7963]", "vif-bridge[812]", "dom0 kernel", "dom5"; any bytes
+  /// Display name, such as "xl[7963]", "vif-bridge[812]", "dom0 kernel" or "dom5". Not escaped.
+  std::string name;
 };
 
-/// When something happened, and who did it.
+/// The time, sequence number and author of a change or domain event.
 struct Mark {
-  std::int64_t time_us = 0;  ///< since 1970
+  std::int64_t time_us = 0;  ///< Microseconds since 1970.
   Seq seq = 0;
   Actor by;
 };
 
-/// One node that was made, written, removed or given other permissions.
+/// The creation, write, removal or permission change of one node.
 struct NodeChange {
   Mark mark;
-  std::string path;                  ///< absolute
-  std::optional<std::string> value;  ///< after the change; nothing: the node is gone
-  bool is_new = false;               ///< made by this change, also in the place of one it removed
-  std::vector<protocol::PermEntry> permissions;  ///< after the change; empty: not known
+  std::string path;                  ///< Absolute path.
+  std::optional<std::string> value;  ///< The new value; nullopt if the node was removed.
+  /// True if the change created the node, even if it first removed a node at the same path.
+  bool is_new = false;
+  std::vector<protocol::PermEntry> permissions;  ///< The new permissions; empty if unknown.
 };
 
-/// How a domain shut down, if it did.
+/// Whether and how a domain shut down.
 enum class Shutdown : std::uint8_t { kNone, kOrderly, kCrash };
 
+/// The recorded history of one run of a domain.
 struct Life {
   DomId domid = 0;
-  Incarnation incarnation = 0;  ///< 0: not known, any entry for the domid counts
-  /// What an earlier life of the domid left, as it was when this one began.
+  /// 0 if unknown, in which case permission entries for any incarnation of the domid match.
+  Incarnation incarnation = 0;
+  /// Nodes that an earlier instance of the domid left behind, as they were when this instance
+  /// started.
   std::vector<NodeChange> left_over;
-  std::vector<NodeChange> changes;  ///< in order
+  std::vector<NodeChange> changes;  ///< Oldest first.
 
-  /// Whether history tells of introductions: earlier versions did not, and without Xen there are
-  /// none.
+  /// Whether the history records domain introductions. It does not when the daemon runs without
+  /// Xen.
   bool has_records = false;
   std::optional<Mark> introduced;
   std::optional<Mark> shut_down;
   Shutdown shutdown = Shutdown::kNone;
-  std::string shutdown_reason;  ///< "crash", "poweroff"
+  std::string shutdown_reason;  ///< For example "crash" or "poweroff".
   std::optional<Mark> released;
-  /// Up to when it is known what happened: now, or the moment that is asked about.
+  /// End of the observed period, in microseconds since 1970: the current time, or the time of the
+  /// revision being examined.
   std::int64_t until_us = 0;
 };
 

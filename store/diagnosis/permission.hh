@@ -1,4 +1,4 @@
-// What a guest may do with a node, by the node's permissions.
+// Evaluates a node's recorded permissions for a guest.
 #pragma once
 
 #include <span>
@@ -8,8 +8,9 @@
 
 namespace vxs::diagnosis {
 
-/// Whether this life of the domain has the access. An entry for an earlier life of the domid gives
-/// none (docs/git-layout.md, ".meta"). True if `permissions` is empty, that is not known.
+/// Returns true if `permissions` grant the `required` access to this domain instance. Entries for
+/// another incarnation of the domid do not match (docs/git-layout.md, ".meta"); incarnation 0
+/// matches any. An empty list means that the permissions are unknown, and yields true.
 [[nodiscard]] bool may_access(DomId domid, Incarnation incarnation,
                               std::span<const protocol::PermEntry> permissions,
                               protocol::Access wanted) noexcept;

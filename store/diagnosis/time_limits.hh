@@ -1,5 +1,6 @@
-// How long toolstack and drivers wait for each other at a VM's start, in µs. Xen's toolstack libxl:
-// tools/libs/light/libxl_internal.h; guests: Linux' drivers/xen/xenbus/xenbus_probe_frontend.c.
+// Timeouts that the toolstack and drivers apply while a VM starts, in microseconds. The values come
+// from Xen's tools/libs/light/libxl_internal.h and Linux's
+// drivers/xen/xenbus/xenbus_probe_frontend.c.
 #pragma once
 
 #include <cstdint>
@@ -7,17 +8,18 @@
 namespace vxs::diagnosis {
 
 inline constexpr std::int64_t kSecond = 1'000'000;
-/// libxl, for a back-end in dom0's kernel to be in InitWait (LIBXL_INIT_TIMEOUT).
+/// How long libxl waits for a kernel backend to reach InitWait (LIBXL_INIT_TIMEOUT).
 inline constexpr std::int64_t kBackendLimit = 10 * kSecond;
-/// libxl, for QEMU (LIBXL_DEVICE_MODEL_START_TIMEOUT).
+/// How long libxl waits for QEMU to start (LIBXL_DEVICE_MODEL_START_TIMEOUT).
 inline constexpr std::int64_t kDeviceModelLimit = 60 * kSecond;
-/// libxl, for a hotplug script, which it kills then (LIBXL_HOTPLUG_TIMEOUT).
+/// How long libxl waits for a hotplug script before killing it (LIBXL_HOTPLUG_TIMEOUT).
 inline constexpr std::int64_t kHotplugLimit = 40 * kSecond;
-/// A Linux guest at boot, for devices that it needs.
+/// How long a booting Linux guest waits for essential devices.
 inline constexpr std::int64_t kGuestLimit = 300 * kSecond;
-/// A toolstack that has done nothing for so long after a limit is gone.
+/// A toolstack that has not reacted this long after a timeout is assumed to have exited or hung.
 inline constexpr std::int64_t kGrace = 5 * kSecond;
-/// A guest closes its devices at most so long before it is shut down.
+/// Devices that a guest closes within this period before it shuts down count as part of the
+/// shutdown.
 inline constexpr std::int64_t kShutdownTakes = 60 * kSecond;
 
 }  // namespace vxs::diagnosis

@@ -20,7 +20,7 @@ class Blamer {
   Blamer(const Repository& repository, std::string path)
       : repository_(repository), path_(std::move(path)) {}
 
-  /// Collects the nodes to explain.
+  /// Collects the nodes to blame.
   ReadResult<void> list(const TreeView& tree) {
     const auto top = tree.find(path_);
     if (!top) return tl::make_unexpected(top.error());
@@ -61,13 +61,14 @@ class Blamer {
  private:
   struct Open {
     std::size_t index = 0;
-    bool value = true, perms = true;  // still to explain
+    bool value = true, perms = true;  // True while not yet attributed.
   };
 
-  /// Whether commits with this key may have done what is still to explain.
+  /// Returns true if a commit with this key may have changed a pending node.
   [[nodiscard]] bool may_explain(const CommitKey& key) const {
     if (key.kind == CommitKey::Kind::kAll) {
-      // The first node at or below it. Siblings such as "/a-b" come between "/a" and "/a/b".
+      // Look for a pending node at or below the path. This takes two lookups, because siblings such
+      // as "/a-b" sort between "/a" and "/a/b".
       if (key.text == "/") return !open_.empty();
       if (open_.contains(key.text)) return true;
       const std::string below = std::string(key.text) + '/';
@@ -81,7 +82,7 @@ class Blamer {
   }
 
   ReadResult<void> look_at(const CommitHead& head) {
-    CommitHead parent;  // before the root: the empty tree
+    CommitHead parent;  // The root commit is compared with the empty tree.
     if (!head.first_parent.is_null()) {
       const auto read = read_commit_head(repository_, head.first_parent);
       if (!read) return tl::make_unexpected(read.error());
@@ -90,7 +91,7 @@ class Blamer {
     const bool is_merge = !head.second_parent.is_null();
     const auto author = read_commit(repository_, is_merge ? head.second_parent : head.id);
     if (!author) return tl::make_unexpected(author.error());
-    const std::vector<HistoryCommit> records = unfold(*author);  // newest first
+    const std::vector<HistoryCommit> records = unfold(*author);  // Newest first.
     return diff_trees(TreeView(repository_, parent.tree), TreeView(repository_, head.tree), path_,
                       [&](const NodeChange& change) {
                         attribute(change, records, is_merge ? head.id : ObjectId{});
@@ -115,9 +116,9 @@ class Blamer {
     if (!open.value && !open.perms) open_.erase(found);
   }
 
-  /// The newest record of a fold that made the node or did `op` to it. If none says so, or it left
-  /// another value than there is, it is among what one of those did that list only the first of
-  /// their requests: the newest of them.
+  /// Returns the newest of `records` that created the node or applied `op` to it. Long request
+  /// lists are truncated, so the change may not be listed: if no record lists it, or the listed
+  /// value differs from `value`, the newest record with a truncated list is preferred.
   static const HistoryCommit& last_to(const std::vector<HistoryCommit>& records,
                                       std::string_view path, std::string_view op,
                                       const std::string* value) {

@@ -1,4 +1,4 @@
-// The commit that last changed each node of a subtree.
+// Finds the commit that last changed each node of a subtree.
 #pragma once
 
 #include <string>
@@ -14,13 +14,13 @@ struct BlamedNode {
   std::string path;
   std::string value;
   std::vector<protocol::PermEntry> perms;
-  LogEntry value_by;  ///< made the node or gave it its value
-  LogEntry perms_by;  ///< made the node or gave it its permissions
+  LogEntry value_by;  ///< The commit that created the node or last changed its value.
+  LogEntry perms_by;  ///< The commit that created the node or last changed its permissions.
 };
 
-/// Blames the nodes at and below `path` as they are in the commit `head` of main, parents first,
-/// siblings in creation order. Nothing if there is no such node. Walks back until every node is
-/// explained. Errors: kUnreadable.
+/// Blames the nodes at and below `path` as of `head`, which must be a commit on main. Parents
+/// precede their children, and siblings are in creation order. The result is empty if `path` does
+/// not exist. Walks back through the history until every node is attributed. Errors: kUnreadable.
 [[nodiscard]] ReadResult<std::vector<BlamedNode>> blame(const Repository& repository,
                                                         const ObjectId& head,
                                                         const std::string& path);

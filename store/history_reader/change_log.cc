@@ -50,7 +50,8 @@ class Walk {
     return query;
   }
 
-  // Those that the walk visits may have been made earlier nevertheless, as the clock was set.
+  // The chain walk can yield commits outside the time range, for example if the clock was set back,
+  // so check the range again.
   [[nodiscard]] bool matches(const HistoryCommit& commit) const {
     if (filter_.since_us && commit.time_us < *filter_.since_us) return false;
     if (filter_.until_us && commit.time_us > *filter_.until_us) return false;
@@ -58,7 +59,8 @@ class Walk {
     return !filter_.domain || domain_of(commit) == filter_.domain;
   }
 
-  /// Where the path leads in a tree. Often it is as in the one that was looked at before.
+  /// Looks up the filter path in `tree`. Reuses the previous lookup, because consecutive trees are
+  /// mostly identical.
   ReadResult<std::optional<HistoryNode>> node_in(const ObjectId& tree) {
     auto trace = trace_path(repository_, path_, tree, &trace_);
     if (!trace) return tl::make_unexpected(trace.error());
@@ -66,12 +68,12 @@ class Walk {
     return trace_.node;
   }
 
-  /// Whether the node differs from that in the commit's parent.
+  /// Returns true if the node at the filter path differs from that in the commit's first parent.
   ReadResult<bool> touches(const CommitHead& head) {
     if (everything()) return true;
     const auto node = node_in(head.tree);
     if (!node) return tl::make_unexpected(node.error());
-    CommitHead parent;  // before the root: the empty tree
+    CommitHead parent;  // The root commit is compared with the empty tree.
     if (!head.first_parent.is_null()) {
       const auto read = read_commit_head(repository_, head.first_parent);
       if (!read) return tl::make_unexpected(read.error());
@@ -95,13 +97,14 @@ class Walk {
     return found(parse_commit(head.id, bytes), ObjectId{});
   }
 
-  /// A folded commit lists its records; one may have undone what another did, so that the trees
-  /// are no guide.
+  /// Visits the matching records of a squashed or aggregate commit. This uses the listed requests
+  /// instead of comparing trees, because one record may have undone another.
   ReadResult<void> look_into_fold(const CommitHead& head, const std::string& bytes) {
     const auto commit = parse_commit(head.id, bytes);
     if (!commit) return tl::make_unexpected(commit.error());
     for (HistoryCommit& record : unfold(*commit)) {
-      // What a summary tells became known with it.
+      // The records of an aggregate commit only become visible with that commit, so report them
+      // even if their own sequence numbers are older.
       if (!head.summary && record.seq() <= filter_.after_seq) break;
       if (!matches(record)) continue;
       if (!may_touch(record, filter_.path)) continue;
@@ -122,7 +125,7 @@ class Walk {
   const LogFilter& filter_;
   const std::function<bool(const LogEntry&)>& visit_;
   TracedPath path_;
-  PathTrace trace_;  // the last one
+  PathTrace trace_;  // Result of the previous lookup.
   bool going_ = true;
 };
 

@@ -1,7 +1,7 @@
-// Who changed what: the ordinary commits of the history, all of them or those that touch a path.
+// Lists the changes in the history, optionally filtered by path, domain, time or sequence number.
 //
-// Each change is shown by exactly one commit (as git log --full-history --no-merges does): for a
-// transaction that merged it is the transaction's own commit T, not the merge.
+// Each change is reported exactly once, as with `git log --full-history --no-merges`. A merged
+// transaction is represented by its own commit, not by the merge commit.
 #pragma once
 
 #include <functional>
@@ -17,30 +17,33 @@
 
 namespace vxs::store::reader {
 
+/// A commit must satisfy all conditions that are set. Times are microseconds since 1970.
 struct LogFilter {
-  std::string path;                        ///< canonical path; "" for everything
-  std::optional<std::int64_t> since_us;    ///< made at this time or later
-  Seq after_seq = 0;                       ///< Seq above this
-  std::optional<DomId> domain;             ///< made by this domain
-  std::optional<std::int64_t> until_us{};  ///< made at this time or before
-  std::optional<Seq> up_to_seq{};          ///< Seq not above this
-  std::vector<KeyTest> wants{};            ///< with a key for each of these (line.hh)
-  Skim skim{};                             ///< what it takes is not visited (line.hh)
+  std::string path;                        ///< Canonical path; empty matches all paths.
+  std::optional<std::int64_t> since_us;    ///< Earliest time, inclusive.
+  Seq after_seq = 0;                       ///< Lower bound on the sequence number, exclusive.
+  std::optional<DomId> domain;             ///< The domain that made the change.
+  std::optional<std::int64_t> until_us{};  ///< Latest time, inclusive.
+  std::optional<Seq> up_to_seq{};          ///< Upper bound on the sequence number, inclusive.
+  std::vector<KeyTest> wants{};            ///< See ChainQuery::key_filters.
+  Skim skim{};                             ///< See ChainQuery::index_visitor.
 };
 
 struct LogEntry {
   HistoryCommit commit;
-  ObjectId merge;  ///< the merge on main that brought it in; null for a commit on main itself
+  ObjectId merge;  ///< The merge commit on main; null if `commit` itself is on main.
 };
 
-/// Calls `visit` for each matching commit reachable from `head`, newest first, as it is found,
-/// until it returns false. The records of a folded commit are visited one by one (fold.hh). At a
-/// path, follows a leaf into a directory or a bucket. Errors: kUnreadable.
+/// Calls `visit` for each matching commit reachable from `head`, newest first, until it returns
+/// false. The records of a squashed commit are visited individually (see expand_records()). A path
+/// filter follows the node when it changes from a file to a directory or moves into a bucket.
+/// Errors: kUnreadable.
 [[nodiscard]] ReadResult<void> walk_log(const Repository& repository, const ObjectId& head,
                                         const LogFilter& filter,
                                         const std::function<bool(const LogEntry&)>& visit);
 
-/// What Domain: says; nothing for the daemon itself and commits of the store.
+/// Returns the domid in the `Domain:` trailer, or nullopt for the daemon's own changes and for
+/// bookkeeping commits.
 [[nodiscard]] std::optional<DomId> domain_of(const HistoryCommit& commit);
 
 }  // namespace vxs::store::reader

@@ -161,7 +161,7 @@ class Checker {
     });
   }
 
-  /// `domains`: buckets of files.
+  /// Checks `.special/domains` or one of its buckets.
   void check_lives(std::string_view tree) {
     (void)for_each_entry(tree, [&](const TreeEntry& entry) {
       if (entry.mode == EntryMode::kDirectory) return push(entry.id, TreeKind::kLives);

@@ -1,4 +1,4 @@
-// Checks a history repository: what `vxs fsck` says of it.
+// Consistency check of a history repository, used by `vxs fsck`.
 #pragma once
 
 #include <cstdint>
@@ -10,20 +10,27 @@
 namespace vxs::store::reader {
 
 struct Finding {
-  std::string what;    ///< one sentence: which object or ref, and what is wrong
-  std::string advice;  ///< one sentence: what to do
+  std::string what;    ///< One sentence that names the object or ref and the problem.
+  std::string advice;  ///< One sentence that explains how to fix it.
 };
 
+/// Numbers of objects checked. `conflicts` counts the commits of failed transactions.
 struct CheckCounts {
   std::uint64_t commits = 0, trees = 0, blobs = 0, failed = 0;
 };
 
-/// Reads everything reachable from refs/heads/main and refs/conflicts, each object once (libgit2
-/// compares its hash, unless told not to), and checks: refs name commits; Seqs fall strictly along
-/// first parents (a split repeats its parent's); a merge and its second parent have one Seq; times
-/// do not go backwards; trees follow docs/git-layout.md: every leaf and directory has its `.meta`
-/// line, every value its newline. Calls `found` for each finding; never fails otherwise. A
-/// repository without a commit is fine. The daemon may write meanwhile.
+/// Reads every object reachable from refs/heads/main and refs/conflicts once (libgit2 verifies the
+/// hashes unless that is disabled) and checks that:
+/// - refs point to commits;
+/// - sequence numbers strictly decrease along first parents, except that a commit with
+///   `After-Seq:`, such as a split, may repeat its parent's;
+/// - a merge and its second parent have the same sequence number;
+/// - committer times never go backwards;
+/// - trees follow docs/git-layout.md: every leaf and directory has a `.meta` line, and every value
+///   ends with a newline.
+///
+/// All problems, including read errors, are passed to `report`. A repository without commits is
+/// valid. Safe to call while the daemon is writing.
 [[nodiscard]] CheckCounts check_history(const Repository& repository,
                                         const std::function<void(const Finding&)>& found);
 

@@ -19,7 +19,7 @@ std::string_view take_line(std::string_view& rest) {
   return line;
 }
 
-/// The number at the front of `text`; nothing if there is none.
+/// Parses the first word of `text` as a number. Returns nullopt if it is not one.
 std::optional<std::uint64_t> leading_number(std::string_view text) {
   std::uint64_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
@@ -29,7 +29,7 @@ std::optional<std::uint64_t> leading_number(std::string_view text) {
   return value;
 }
 
-/// "Key: value" with a key of letters and hyphens.
+/// Parses "Key: value", where the key consists of letters and hyphens.
 std::optional<std::pair<std::string, std::string>> parse_trailer(std::string_view line) {
   const std::size_t colon = line.find(": ");
   if (colon == std::string_view::npos || colon == 0) return std::nullopt;
@@ -41,7 +41,7 @@ std::optional<std::pair<std::string, std::string>> parse_trailer(std::string_vie
   return std::pair{std::string(key), std::string(line.substr(colon + 2))};
 }
 
-/// "1235..1250 16"
+/// Parses a range such as "1235..1250 16", ignoring the count.
 std::optional<HistoryFold> parse_fold(std::string_view text, bool is_summary = false) {
   HistoryFold fold{.first = 0, .last = 0, .is_summary = is_summary};
   const std::size_t dots = text.find("..");
@@ -57,7 +57,7 @@ void split_message(std::string_view message, HistoryCommit& commit) {
   while (message.ends_with('\n')) message.remove_suffix(1);
   commit.subject = take_line(message);
   while (message.starts_with('\n')) message.remove_prefix(1);
-  // The trailers are the last paragraph, if each of its lines is one.
+  // The last paragraph holds the trailers, provided that all of its lines parse as trailers.
   const std::size_t blank = message.rfind("\n\n");
   std::string_view last = blank == std::string_view::npos ? message : message.substr(blank + 2);
   std::vector<std::pair<std::string, std::string>> trailers;
@@ -77,7 +77,7 @@ void split_message(std::string_view message, HistoryCommit& commit) {
   if (blank != std::string_view::npos) commit.body = message.substr(0, blank);
 }
 
-/// `Time:`, or what git has, where an earlier version wrote the commit.
+/// Returns the `Time:` trailer, or the author time if the trailer is missing.
 std::int64_t time_of(const ParsedCommit& commit) {
   return parse_utc_time(text_trailer(commit.message, "Time"))
       .value_or(commit.author_time * kSecondUs);

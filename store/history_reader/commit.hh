@@ -1,4 +1,4 @@
-// A commit of the history as values: header, message and the trailers docs/git-layout.md lists.
+// Parses history commits: the header, the message and the trailers listed in docs/git-layout.md.
 #pragma once
 
 #include <cstdint>
@@ -14,57 +14,63 @@
 
 namespace vxs::store::reader {
 
-/// The Seqs a folded commit (`Squashed:`) or a summary (`Aggregated:`) covers; not every number
-/// between them needs to be in it.
+/// The inclusive range of sequence numbers in a `Squashed:`, `Aggregated:` or `Gap:` trailer. A
+/// commit need not contain every number in its range.
 struct HistoryFold {
   Seq first = 0, last = 0;
-  bool is_summary = false;  ///< those between that are not in it may have commits of their own
+  bool is_summary = false;  ///< If set, other records in the range may have their own commits.
 };
 
 struct HistoryCommit {
   ObjectId id;
   ObjectId tree;
   std::vector<ObjectId> parents;
-  std::int64_t time_us = 0;         ///< µs since 1970: when it happened
-  std::int64_t committer_time = 0;  ///< the same in seconds, never going backwards along main
-  std::string subject;              ///< first line
-  std::string body;                 ///< what stands between subject and trailers
-  std::vector<std::pair<std::string, std::string>> trailers;  ///< "Seq" → "17", in order
+  std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
+  std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along main.
+  std::string subject;              ///< First line of the message.
+  std::string body;                 ///< Text between the subject and the trailers.
+  /// Key and value, such as {"Seq", "17"}, in message order.
+  std::vector<std::pair<std::string, std::string>> trailers;
 
-  /// The value of a trailer, "" when missing.
+  /// Returns the value of the first trailer named `key`, or "" if there is none.
   [[nodiscard]] std::string_view trailer(std::string_view key) const;
-  /// A trailer that is a whole number (more after a space is ignored); nothing otherwise.
+  /// Parses a trailer as an unsigned integer, ignoring any text after a space. Returns nullopt if
+  /// the trailer is missing or not a number.
   [[nodiscard]] std::optional<std::uint64_t> number(std::string_view key) const;
-  /// Set for one record of a folded commit or line of a summary (fold.hh); id, tree and parents are
-  /// that commit's.
+  /// Set if this object is a single record of a squashed or aggregate commit (see
+  /// expand_records()). `id`, `tree` and `parents` are then those of the enclosing commit.
   std::optional<HistoryFold> fold;
 
-  /// `Squashed:` of a folded commit, `Aggregated:` of a summary.
+  /// Returns the range in the `Squashed:` or `Aggregated:` trailer, if there is one.
   [[nodiscard]] std::optional<HistoryFold> fold_range() const;
   [[nodiscard]] bool is_merge() const noexcept { return parents.size() > 1; }
-  /// `Seq:`, 0 for a commit without.
+  /// Returns the value of `Seq:`, or 0 if the trailer is missing.
   [[nodiscard]] Seq seq() const { return number("Seq").value_or(0); }
 };
 
-/// Parses the bytes of a commit object. Errors: kUnreadable (no commit).
+/// Parses a raw commit object. Errors: kUnreadable if it is malformed.
 [[nodiscard]] ReadResult<HistoryCommit> parse_commit(const ObjectId& id, std::string_view bytes);
 
-/// What a walk needs of a commit, without the cost of the rest.
+/// The fields of a commit that are needed to walk the history. Cheaper to parse than HistoryCommit.
 struct CommitHead {
   ObjectId id;
   ObjectId tree;
-  ObjectId first_parent;            ///< null: none
-  ObjectId second_parent;           ///< null: no merge
-  std::int64_t time_us = 0;         ///< µs since 1970: when it happened
-  std::int64_t committer_time = 0;  ///< the same in seconds, never going backwards along main
-  Seq seq = 0;                      ///< `Seq:` or `After-Seq:`; 0 if it has neither
-  bool after = false;               ///< it is `After-Seq:`, and the record's own commit is another
-  Seq first_seq = 0;                ///< the first record of a folded commit; else the same as seq
-  bool folded = false;              ///< holds several records
-  bool split = false;               ///< only moved files into buckets, or says where main goes on
-  Seq epoch = 0;                    ///< that ended: refs/epochs/SEQ has more than its parents
-  std::optional<HistoryFold> summary;  ///< what guests beyond their share did, late
-  std::optional<HistoryFold> gap;      ///< records that are missing between its parent and it
+  ObjectId first_parent;            ///< Null for a root commit.
+  ObjectId second_parent;           ///< Null unless this is a merge.
+  std::int64_t time_us = 0;         ///< Time of the change, in microseconds since 1970.
+  std::int64_t committer_time = 0;  ///< Seconds since 1970; never decreases along main.
+  Seq seq = 0;                      ///< `Seq:` or `After-Seq:`; 0 if both are missing.
+  bool after = false;  ///< `seq` comes from `After-Seq:`, so this is not the commit of that record.
+  Seq first_seq = 0;   ///< The first record of a squashed commit; otherwise equal to `seq`.
+  bool folded = false;  ///< Contains several records.
+  /// Changes no node: the commit splits a directory into buckets, or joins the chain to a rollup.
+  bool split = false;
+  /// The epoch that ended here, or 0. refs/epochs/SEQ has the individual commits that the parents
+  /// contain only in rolled-up form.
+  Seq epoch = 0;
+  /// Set for an aggregate commit, which records earlier changes of over-quota guests.
+  std::optional<HistoryFold> summary;
+  std::optional<HistoryFold> gap;  ///< Records that are missing between the parent and this commit.
 };
 [[nodiscard]] ReadResult<CommitHead> parse_commit_head(const ObjectId& id, std::string_view bytes);
 

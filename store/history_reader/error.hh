@@ -1,4 +1,4 @@
-// The error of everything that reads history.
+// The error and result types of the history reader.
 #pragma once
 
 #include <cstdint>
@@ -10,11 +10,12 @@ namespace vxs::store::reader {
 
 struct ReadError {
   enum class Kind : std::uint8_t {
-    kNotFound,    ///< the moment, path or object is not there
-    kUsage,       ///< what was asked for cannot be understood
-    kUnreadable,  ///< a file or object is missing, damaged or not ours to read
+    kNotFound,    ///< The revision, path or object does not exist.
+    kUsage,       ///< The argument is malformed or ambiguous.
+    kUnreadable,  ///< A file or object is missing, corrupt or inaccessible.
   } kind = Kind::kUnreadable;
-  std::string message;  ///< one sentence for a person; may quote input, so escape it for a terminal
+  /// Human-readable description. It may quote input, so escape it before printing to a terminal.
+  std::string message;
 };
 
 template <typename T>

@@ -10,8 +10,8 @@
 namespace vxs::store::reader {
 namespace {
 
-/// "1234 time=1700000000 domain=5 … connection=17 pid=812 uid=0 command=xl create": what follows
-/// connection= is one field.
+/// Parses a `Record:` trailer such as "1234 time=1700000000 domain=5 connection=17 pid=812 uid=0
+/// command=xl create". The `connection=` field extends to the end of the line.
 HistoryCommit parse_record(const HistoryCommit& folded, const HistoryFold& fold,
                            std::string_view rest) {
   HistoryCommit record;
@@ -46,13 +46,14 @@ HistoryCommit parse_record(const HistoryCommit& folded, const HistoryFold& fold,
   return record;
 }
 
-/// As the writer would have said it of a commit of its own, but for names of VMs.
+/// Builds the subject that the record would have had as a separate commit, but without VM names.
 std::string subject_of(const HistoryCommit& record) {
   if (const std::string_view life = record.trailer("Domain-Event"); !life.empty()) {
     return "dom" + std::string(record.trailer("Domain")) + ": " + std::string(life);
   }
   const Retold retold(record);
-  if (retold.parts().changes.empty() && !retold.complete()) {  // the rest of a summary
+  // An aggregate's "… and N more" line.
+  if (retold.parts().changes.empty() && !retold.complete()) {
     return actor_of(retold.parts()) + ": " + std::string(record.trailer("Request"));
   }
   const std::string times = retold.times() > 1 ? " ×" + std::to_string(retold.times()) : "";

@@ -1,5 +1,6 @@
-// A folded commit holds several records (docs/git-layout.md, "Folded commits"), and a summary has a
-// line for each node ("Summaries"); here they are as commits of their own.
+// Presents the records inside a squashed or aggregate commit as individual commits. A squashed
+// commit lists each of its records; an aggregate commit lists one for each changed node. See
+// docs/git-layout.md.
 #pragma once
 
 #include <optional>
@@ -9,16 +10,16 @@
 
 namespace vxs::store::reader {
 
-/// The records of a folded commit or lines of a summary, newest first, each as its own commit would
-/// say it: subject, time and trailers are the record's; id, tree and parents the folded commit's,
-/// and `fold` is set. Of any other commit: the commit itself.
+/// Returns the records of a squashed or aggregate commit, newest first. Each has its own subject,
+/// time and trailers, shares the ID, tree and parents of `commit`, and has `enclosing_range` set.
+/// For any other commit, returns just that commit.
 [[nodiscard]] std::vector<HistoryCommit> unfold(const HistoryCommit& commit);
 
-/// The record `seq` of a folded commit; nothing if it has no such record.
+/// Returns the record of `commit` with sequence number `seq`, or nullopt if there is none.
 [[nodiscard]] std::optional<HistoryCommit> find_record(const HistoryCommit& commit, Seq seq);
 
-/// False if what the commit lists shows that it did not touch the node at `path` or below it (a
-/// removed ancestor touches it). True for "/".
+/// Returns false if the commit's request list proves that it changed no node at or below `path`.
+/// Removing an ancestor counts as a change. Always true for "/".
 [[nodiscard]] bool may_touch(const HistoryCommit& commit, std::string_view path);
 
 }  // namespace vxs::store::reader

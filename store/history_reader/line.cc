@@ -20,7 +20,8 @@ namespace {
 
 using Part = std::shared_ptr<const IndexPart>;
 
-// Parts that are made here: small ones first, since a question may be about the newest commits.
+// Sizes, in commits, of index parts built in memory. They start small and double, because a query
+// may need only the newest commits.
 constexpr std::size_t kFirstPart = 64;
 constexpr std::size_t kLargestPart = 4096;
 
@@ -28,8 +29,8 @@ std::string folder_of(const Repository& repository) {
   return repository.path() + '/' + std::string(kIndexFolder);
 }
 
-/// The bytes of a file, where it can be read. It is never changed, only removed. To copy many would
-/// cost more than to look into them.
+/// Maps a file into memory, or returns null if it cannot be read. This is safe because index files
+/// are only ever deleted, never modified. Copying the files would cost more than searching them.
 std::shared_ptr<const std::string_view> map_file(const std::string& path) {
   const int file = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (file < 0) return nullptr;
@@ -49,7 +50,8 @@ std::shared_ptr<const std::string_view> map_file(const std::string& path) {
       unmap};
 }
 
-/// The part that ends with a commit, if it was made, or there is a good file.
+/// Returns the index part whose newest commit is `newest`, from the cache or from a valid index
+/// file. Returns null if there is none.
 Part find_part(const Repository& repository, const ObjectId& newest) {
   const auto known = repository.parts().find(newest);
   if (known != repository.parts().end()) return known->second;
@@ -68,13 +70,14 @@ ReadObject reader_of(const Repository& repository) {
   };
 }
 
-/// Makes the part that ends with a commit, of `most` commits at most.
+/// Builds and caches an index part of at most `max_commits` commits, the newest of which is
+/// `newest`.
 ReadResult<Part> make_part(const Repository& repository, const ObjectId& newest, std::size_t most) {
   IndexBuilder builder(reader_of(repository));
   ObjectId id = newest;
   while (builder.size() < most && !id.is_null()) {
     const auto text = repository.object(id, GIT_OBJECT_COMMIT);
-    // What can be read comes first.
+    // Return the readable commits first. The error is reported when the next part is built.
     if (!text && builder.size() > 0) break;
     if (!text) return tl::make_unexpected(text.error());
     if (builder.size() > 0 && number_trailer(*text, "Previous-Epoch") != 0) break;
@@ -88,7 +91,8 @@ ReadResult<Part> make_part(const Repository& repository, const ObjectId& newest,
   return repository.parts()[newest] = std::make_shared<const IndexPart>(*std::move(part));
 }
 
-/// The ids of a part, which are looked at only where they are needed, because they are most of it.
+/// Looks up the commit IDs of an index part. The IDs take up most of a part, so their checksum is
+/// verified only on first use.
 class Ids {
  public:
   Ids(const Repository& repository, const ObjectId& newest, Part part)
@@ -102,7 +106,7 @@ class Ids {
  private:
   void check() {
     if (part_->has_good_ids()) return;
-    // The rest of it is right, so that another one has the same commits.
+    // Only the IDs are corrupt, so rebuilding a part of the same size yields the same commits.
     const std::size_t size = part_->size();
     repository_.parts().erase(newest_);
     part_ = make_part(repository_, newest_, size).value_or(nullptr);
@@ -116,11 +120,12 @@ class Ids {
 
 struct Place {
   Part part;
-  ObjectId newest;  // of the part
+  ObjectId newest;  // The newest commit of `part`.
   std::size_t first = 0;
 };
 
-/// Where a commit is within a part that main leads to; no part if it is in none.
+/// Locates a commit in the index parts reachable from main. The result has a null `part` if the
+/// commit is not found.
 ReadResult<Place> find_place(const Repository& repository, const ObjectId& id) {
   Place place;
   const auto main = repository.main_head();
@@ -129,11 +134,12 @@ ReadResult<Place> find_place(const Repository& repository, const ObjectId& id) {
   if (!commit) return tl::make_unexpected(commit.error());
   const auto look = [&](const IndexPart& part, std::size_t, const IdOf& id_of) {
     if (part.oldest_seq() > commit->seq) return true;
-    // Most commits have one record, so the search goes outwards from where it would be then.
+    // Most commits contain one record, so estimate the position from the sequence number and search
+    // outwards from there.
     const Seq later = part.newest_seq() - std::min(part.newest_seq(), commit->seq);
     const std::size_t guess = std::min<Seq>(later, part.size() - 1);
     for (std::size_t step = 0; step < 2 * part.size(); ++step) {
-      const std::size_t i = step % 2 == 0 ? guess + step / 2 : guess - 1 - step / 2;  // may wrap
+      const std::size_t i = step % 2 == 0 ? guess + step / 2 : guess - 1 - step / 2;  // May wrap.
       if (i >= part.size() || id_of(i) != commit->id) continue;
       place = {repository.parts().at(id_of(0)), id_of(0), i};
       return false;
@@ -145,15 +151,15 @@ ReadResult<Place> find_place(const Repository& repository, const ObjectId& id) {
   return place;
 }
 
-/// Whether all commits of the part are later than what is asked for, but perhaps the oldest: its
-/// first record came after the commit before it, which is in the next part.
+/// Returns true if all commits in the part are after the query's range. The oldest commit may still
+/// be an exception: its first record is bounded only by its parent, which is in the next part.
 bool is_late(const IndexPart& part, const LineQuery& query) {
   const bool is_behind = (query.up_to_seq && part.oldest_seq() > *query.up_to_seq) ||
                          (query.until_us && part.earliest_us() > *query.until_us);
   return is_behind && !(query.with_summaries && part.has_summaries());
 }
 
-/// The commits of a part that are to be read.
+/// Selects the commits of an index part that have to be read.
 class Choice {
  public:
   Choice(const IndexPart& part, std::size_t first, const LineQuery& query)
@@ -176,7 +182,7 @@ class Choice {
     });
   }
 
-  /// Calls read(id) until it returns false. Returns what it returned last.
+  /// Calls `read(id)` for each selected commit. Stops and returns false as soon as `read` does.
   template <typename Read>
   bool each(const IdOf& id_of, Read&& read) {
     if (!found_) {
@@ -214,8 +220,8 @@ class Choice {
     return query_.skim({id_of(commit), time_us, keys_});
   }
 
-  /// Whether all of its records came later than what is asked for: they came after the commit
-  /// before it. Of the oldest one that is not known here.
+  /// Returns true if all records of the commit are after the query's range, using its parent as the
+  /// lower bound. Returns false for the oldest commit, whose parent is not in this part.
   [[nodiscard]] bool is_behind(std::size_t commit) const {
     if (moments_.empty() || commit + 1 >= moments_.size() || summaries_.contains(commit)) {
       return false;
@@ -229,10 +235,10 @@ class Choice {
   const IndexPart& part_;
   const LineQuery& query_;
   std::size_t first_;
-  std::optional<IndexPart::Found> found_;   // nothing: all of them
-  std::vector<IndexPart::Moment> moments_;  // empty: nothing is behind
+  std::optional<IndexPart::Found> found_;   // Key matches; nullopt selects all commits.
+  std::vector<IndexPart::Moment> moments_;  // Loaded only for an upper bound or an index visitor.
   std::unordered_set<std::size_t> summaries_;
-  std::vector<CommitKey> keys_;  // of is_skimmed()
+  std::vector<CommitKey> keys_;  // Scratch buffer for try_index_visitor().
 };
 
 }  // namespace
@@ -240,7 +246,7 @@ class Choice {
 ReadResult<void> walk_parts(
     const Repository& repository, const ObjectId& newest,
     const std::function<bool(const IndexPart& part, std::size_t first, const IdOf& id_of)>& visit) {
-  std::unordered_set<ObjectId, ObjectIdHash> seen;  // a file may say anything
+  std::unordered_set<ObjectId, ObjectIdHash> seen;  // Detects cycles in a corrupt index.
   std::size_t most = kFirstPart;
   for (ObjectId id = newest; !id.is_null();) {
     if (!seen.insert(id).second)
@@ -282,7 +288,7 @@ ReadResult<void> walk_parts(
 ReadResult<void> walk_line(
     const Repository& repository, const ObjectId& newest, const LineQuery& query,
     const std::function<bool(const CommitHead& commit, const std::string& bytes)>& visit) {
-  // Committer times never go backwards, so that nothing before the first that is too old is newer.
+  // Committer times never decrease, so the walk can stop at the first commit that is too old.
   const auto is_before = [&](Seq seq, std::int64_t committer_time) {
     return (query.after_seq != 0 && seq <= query.after_seq) ||
            (query.since_us && committer_time < *query.since_us / kSecondUs);
@@ -300,7 +306,9 @@ ReadResult<void> walk_line(
                          (query.until_us && !head->folded && head->time_us > *query.until_us);
     return (is_late && !head->summary && !head->gap) || visit(*head, *bytes);
   };
-  std::function<bool()> look_at_oldest;  // of a part that is late; empty: that is late, too
+  // Visits the oldest commit of the last skipped part. The visit is deferred, because it is
+  // unnecessary if the next part is after the range too.
+  std::function<bool()> look_at_oldest;
   const auto look = [&](const IndexPart& part, std::size_t first, const IdOf& id_of) {
     if (is_late(part, query)) {
       look_at_oldest = [&look_at, id_of, oldest = part.size() - 1] {

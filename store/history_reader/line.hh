@@ -1,7 +1,9 @@
-// The line of commits that a history is: from a commit along its first parents, newest first, with
-// each epoch that is there in the place of its minutes. Reads only the commits that a question is
-// about, where the repository has an index (store/history/index_part.hh); else it makes one in
-// memory as it goes, so that the answers are the same.
+// Walks the commit chain: the first parents of a commit, newest first. Where an epoch has not yet
+// expired, the walk follows its individual commits instead of the rollup that covers them.
+//
+// The index (store/history/index_part.hh) lets the walk skip commits that cannot match a query.
+// Missing index parts are built in memory on demand, so results are the same with or without an
+// index on disk.
 #pragma once
 
 #include <cstddef>
@@ -18,41 +20,47 @@
 
 namespace vxs::store::reader {
 
-/// What the index knows of a commit that has one record.
+/// The index entry of a commit that contains a single record.
 struct IndexedRecord {
   ObjectId id;
   std::int64_t time_us = 0;
-  std::span<const CommitKey> keys;  ///< ordered by kind, without those of values
+  std::span<const CommitKey> keys;  ///< Sorted by kind. Value keys are excluded.
 };
-/// True if that is all that the caller needs to know, so that the commit is not read.
+/// Handles a commit using only its index entry. Returns true if that was sufficient, in which case
+/// the commit is neither read nor visited.
 using Skim = std::function<bool(const IndexedRecord&)>;
 
-/// Which commits to visit. Some that do not fit are visited, too.
+/// Selects the commits to visit. The selection is conservative: some commits that do not match are
+/// visited too. Times are microseconds since 1970.
 struct LineQuery {
-  /// Those that have a key for each of these; empty: all. They are asked about all keys of some
-  /// thousand commits, and again before one of these is read: a walk may lose interest.
+  /// A commit matches if each filter accepts at least one of its keys; an empty list matches all
+  /// commits. Filters run first on all keys of an index part (thousands of commits), and again just
+  /// before each commit is read, so a stateful filter can narrow the selection during the walk.
   std::vector<KeyTest> wants{};
-  Seq after_seq = 0;                       ///< Seq above this
-  std::optional<Seq> up_to_seq{};          ///< with a record not above this
-  std::optional<std::int64_t> since_us{};  ///< made at this time or later
-  std::optional<std::int64_t> until_us{};  ///< made at this time or before
-  /// Also the summaries behind `up_to_seq` and `until_us`, which tell of records before.
+  Seq after_seq = 0;               ///< Lower bound on the sequence number, exclusive.
+  std::optional<Seq> up_to_seq{};  ///< The commit's first record must not be newer than this.
+  std::optional<std::int64_t> since_us{};  ///< Earliest time, inclusive.
+  std::optional<std::int64_t> until_us{};  ///< Latest time, inclusive.
+  /// Also visit aggregate commits after `up_to_seq` and `until_us`, because they contain earlier
+  /// records.
   bool with_summaries = false;
-  /// Is asked first, in the order of the walk, about most commits of one record in the range.
+  /// If set, called in walk order for most matching single-record commits before they are read.
   Skim skim{};
 };
 
-/// Calls `visit` for each commit, with its bytes, until it returns false. Errors: kUnreadable.
+/// Calls `visit` with each selected commit and its raw bytes, starting at `newest`, until it
+/// returns false. Errors: kUnreadable.
 [[nodiscard]] ReadResult<void> walk_line(
     const Repository& repository, const ObjectId& newest, const LineQuery& query,
     const std::function<bool(const CommitHead& commit, const std::string& bytes)>& visit);
 
-/// The id of a commit of a part, by its number; it may outlive the visit. Null: neither the index
-/// nor the history has it.
+/// Returns the ID of the commit at the given position in an index part, or the null ID if neither
+/// the index nor the repository has it. May be called after the visitor has returned.
 using IdOf = std::function<ObjectId(std::size_t commit)>;
 
-/// Calls `visit` for each part of the index, until it returns false: its commits from `first` on
-/// are on the line. Ask `id_of`, not the part, for ids. Errors: kUnreadable.
+/// Calls `visit` for each index part, newest first, until it returns false. Only the commits from
+/// position `first` onwards belong to the chain. Get commit IDs from `id_of`, which verifies them,
+/// rather than from the part. Errors: kUnreadable.
 [[nodiscard]] ReadResult<void> walk_parts(
     const Repository& repository, const ObjectId& newest,
     const std::function<bool(const IndexPart& part, std::size_t first, const IdOf& id_of)>& visit);

@@ -36,7 +36,8 @@ class TreeLoader {
             std::string("cannot load the tree from the history: missing node ") + path);
       if (auto done = load_node(path, **node); !done) return done;
     }
-    // Depth first, so that parents come before their children, and those in their order.
+    // Load depth first, so that parents precede their children and siblings keep their creation
+    // order.
     while (!todo_.empty()) {
       const HistoryChild next = std::move(todo_.back());
       todo_.pop_back();
@@ -78,8 +79,8 @@ class TreeLoader {
     auto value = view_.value(node, &is_left_out);
     if (value && !is_left_out) return *std::move(value);
     missing_.push_back(path);
-    // It may have changed since. But a node that was made later is another one, perhaps with
-    // another owner.
+    // Fall back on the older value, although it may be stale. Do not use it if the node was created
+    // after the older state: that is a different node, possibly with a different owner.
     const Node* const older =
         older_ != nullptr && created <= older_->seq ? older_->tree.find(path) : nullptr;
     if (older == nullptr) return {};
@@ -95,7 +96,7 @@ class TreeLoader {
   Seq seq_;
   std::vector<std::string>& missing_;
   const OlderState* older_;
-  std::vector<HistoryChild> todo_;  // by path
+  std::vector<HistoryChild> todo_;  // Nodes still to load. `name` holds the full path.
 };
 
 }  // namespace

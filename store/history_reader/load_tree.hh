@@ -1,5 +1,5 @@
-// The way back: a Tree from the head of the repository (docs/architecture.md, "Checkpoints and
-// recovery").
+// Rebuilds the Xenstore tree from the head of the history repository. See "Checkpoints and
+// recovery" in docs/architecture.md.
 #pragma once
 
 #include <string>
@@ -10,17 +10,19 @@
 
 namespace vxs::store {
 
-/// The state after record `seq`, from which the history's head followed.
+/// An earlier state of the same store: the tree as of record `seq`.
 struct OlderState {
   const Tree& tree;
   Seq seq = 0;
 };
 
-/// Rebuilds a tree from the repository's head: the fallback when journal and checkpoints are lost.
-/// Every node gets generation `new_seq` = head Seq + 2^32, which is returned. `missing` names the
-/// paths whose values history does not have, redacted ones included: they are those of the same
-/// nodes in `older`, or empty. A partly masked value is taken from `older` only if the masked
-/// forms are equal.
+/// Replaces the contents of `tree` with the tree at the head of `repository`. This is the fallback
+/// when the journal and checkpoints are lost. Every node gets the head's sequence number plus 2^32
+/// as its generation, and that number is returned.
+///
+/// Paths whose values are not in the history (including redacted values) are appended to `missing`.
+/// Such a node takes its value from the same node in `older` if possible, and is otherwise empty. A
+/// partly masked value is taken from `older` only if the masked forms are equal.
 [[nodiscard]] reader::ReadResult<Seq> load_tree_from_history(const std::string& repository,
                                                              PermTable& perms, Tree& tree,
                                                              std::vector<std::string>& missing,

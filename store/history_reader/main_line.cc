@@ -17,8 +17,9 @@
 namespace vxs::store::reader {
 namespace {
 
-/// The newest record after the head, none of which needed a commit: the daemon notes it beside its
-/// repository (a clone does not have that). 0: there is none.
+/// Returns the sequence number of the last processed record, which can be newer than `head` if the
+/// records since then needed no commit. The daemon stores it in a file that clones do not have.
+/// Returns 0 if it is unknown.
 Seq noted_after(const Repository& repository, const ObjectId& head) {
   std::ifstream file(repository.path() + "/vxenstored/last-seq");
   std::string commit;
@@ -26,14 +27,15 @@ Seq noted_after(const Repository& repository, const ObjectId& head) {
   return file >> commit >> seq && commit == head.hex() ? seq : 0;
 }
 
-/// The last commit to happen before a time, whatever the clock said to others; null: none.
+/// Returns the commit with the latest timestamp at or before `time_us`, or the null ID if there is
+/// none.
 ReadResult<ObjectId> find_time(const Repository& repository, const ObjectId& newest,
                                std::int64_t time_us) {
   ObjectId found;
   std::int64_t found_us = 0;
   const auto look = [&](const IndexPart& part, std::size_t first, const IdOf& id_of) {
-    // Until the clock was set, records may have been stamped with any earlier time: only the
-    // committer's, which never falls, tells that nothing before happened later.
+    // Timestamps can be out of order if the clock was set back. Only the committer time, which
+    // never decreases, proves that no older commit has a later timestamp.
     if (!found.is_null() && part.committer_time() < found_us / kSecondUs) return false;
     if (part.earliest_us() > time_us) return true;
     const std::vector<IndexPart::Moment> moments = part.moments();
@@ -49,7 +51,7 @@ ReadResult<ObjectId> find_time(const Repository& repository, const ObjectId& new
   return done.map([&] { return found; });
 }
 
-/// The oldest commit on the line.
+/// Returns the oldest commit in the chain.
 ReadResult<CommitHead> find_oldest(const Repository& repository, const ObjectId& newest) {
   ObjectId oldest;
   const auto look = [&](const IndexPart& part, std::size_t, const IdOf& id_of) {
@@ -61,13 +63,14 @@ ReadResult<CommitHead> find_oldest(const Repository& repository, const ObjectId&
   return read_commit_head(repository, oldest);
 }
 
-/// The newest commit of which the Seq is not above this one, that is no split.
+/// Returns the newest non-structural commit whose first record is at or before `seq`.
 ReadResult<ObjectId> find_state(const Repository& repository, const ObjectId& newest, Seq seq) {
   ObjectId found;
-  std::optional<CommitHead> behind_gap;  // in which the Seq is
+  std::optional<CommitHead> behind_gap;  // The commit after the gap that contains `seq`.
   const auto done = walk_line(
       repository, newest, {.up_to_seq = seq}, [&](const CommitHead& commit, const std::string&) {
-        // Of a Seq within a folded commit there is no tree but the one after all of them.
+        // For a record inside a squashed commit, the only available tree is the one after the
+        // commit's last record.
         const bool reached = commit.first_seq <= seq && !commit.split;
         if (reached) found = commit.id;
         if (!reached && commit.gap && commit.gap->first <= seq && seq <= commit.gap->last) {
@@ -94,7 +97,8 @@ Moment revision_of_commit(const ObjectId& id) {
 
 /// Parses a revision without ancestry suffixes.
 ReadResult<Moment> parse_base_revision(const Repository& repository, std::string_view text) {
-  // vxs prints commit IDs with this many digits, and one in 110 has no letter.
+  // vxs abbreviates commit IDs to this length. About one in 110 of them consists only of digits and
+  // looks like a sequence number.
   constexpr std::size_t kPrintedIdDigits = 10;
   auto moment = parse_moment(text);
   if (!moment && is_pin_name(text)) {
@@ -141,7 +145,7 @@ ReadResult<HistoryCommit> read_commit(const Repository& repository, const Object
 std::optional<ObjectId> epoch_end(const Repository& repository, Seq epoch) {
   if (epoch == 0) return std::nullopt;
   const auto end = repository.ref(fmt::format("refs/epochs/{}", epoch));
-  // It may have gone a moment ago.
+  // The epoch may have expired since the ref was read.
   return end && repository.object(*end, GIT_OBJECT_COMMIT) ? std::optional(*end) : std::nullopt;
 }
 

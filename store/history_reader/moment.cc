@@ -147,7 +147,7 @@ bool is_head(std::string_view text) {
   return text == "HEAD" || text == "@" || text == "main" || text == "now";
 }
 
-/// With its fraction if it has one.
+/// Formats `fields` with strftime and appends the microseconds of `time_us` unless they are zero.
 std::string format_time(const std::tm& when, const char* format, std::int64_t time_us) {
   std::array<char, 64> text{};
   std::string out(text.data(), std::strftime(text.data(), text.size(), format, &when));

@@ -1,4 +1,5 @@
-// How a person names a moment of history. Times are µs since 1970, as commits have them.
+// Parses and formats revisions, the ways in which a user names a point in the history. Times are
+// microseconds since 1970, as in commits.
 #pragma once
 
 #include <cstdint>
@@ -14,14 +15,15 @@ namespace vxs::store::reader {
 
 struct Moment {
   enum class Kind : std::uint8_t { kHead, kSeq, kTime, kCommit } kind = Kind::kHead;
-  Seq seq = 0;  ///< kSeq
-  /// kTime: the first and the last µs that the text means. "07:24:05" is a whole second, and
-  /// "07:24:05.324" a millisecond, so that what a log printed finds what it printed.
+  Seq seq = 0;  ///< Set for kSeq.
+  /// Set for kTime: the first and last microsecond that the text covers. "07:24:05" covers a whole
+  /// second and "07:24:05.324" a whole millisecond, so a timestamp copied from `vxs log` matches
+  /// the change that it was printed for.
   std::int64_t from_us = 0, to_us = 0;
-  std::string commit;  ///< kCommit: 7 to 40 lower-case hexadecimal digits
+  std::string commit;  ///< Set for kCommit: 7 to 40 lower-case hexadecimal digits.
 };
 
-/// Parses the revisions that need no repository; parse_revision() (main_line.hh) adds the others.
+/// Parses the revisions that need no repository; parse_revision() adds the others.
 ///   HEAD @ main now       the newest commit
 ///   17 #17                a sequence number
 ///   1a2b3c4               a commit ID: 7 to 40 hex digits, with a letter unless there are 40
@@ -50,10 +52,9 @@ struct RevisionRange {
 /// more than a hundred years.
 [[nodiscard]] std::optional<std::int64_t> parse_duration(std::string_view text);
 
-/// "2026-11-22 07:24:05.324012" in local time. Whole seconds, which earlier versions wrote, have no
-/// fraction.
+/// Formats a local time as "2026-11-22 07:24:05.324012". The fraction is omitted if it is zero.
 [[nodiscard]] std::string format_local_time(std::int64_t time_us);
-/// "2026-11-22T07:24:05.324012Z".
+/// Formats a UTC time as "2026-11-22T07:24:05.324012Z". The fraction is omitted if it is zero.
 [[nodiscard]] std::string format_utc_time(std::int64_t time_us);
 
 }  // namespace vxs::store::reader

@@ -7,7 +7,7 @@
 namespace vxs::store::reader {
 namespace {
 
-/// True if new children of `directory` go into buckets.
+/// Returns true if new children of `directory` are stored in buckets.
 bool is_fanned_out(const Repository& repository, std::string_view directory) {
   const auto meta = find_entry(directory, ".meta");
   if (!meta) return false;
@@ -21,7 +21,7 @@ void append_name(std::string& path, std::string_view name) {
   path += name;
 }
 
-/// Completes the path of a node that is missing: what follows the last tree that exists.
+/// Completes the Git path of a missing node by appending the components from index `from` onwards.
 void append_missing(const TracedPath& path, std::size_t from, bool fanned, std::string& git_path) {
   std::string xenstore;
   for (std::size_t i = 0; i < path.components().size(); ++i) {
@@ -36,7 +36,7 @@ void append_missing(const TracedPath& path, std::size_t from, bool fanned, std::
   }
 }
 
-/// Fills in a leaf found in `container`.
+/// Stores the leaf `entry` of the tree `container` in `trace`.
 ReadResult<void> read_leaf(const Repository& repository, std::string_view container,
                            const TreeEntry& entry, const PathTrace* known, PathTrace& trace) {
   HistoryNode node;
@@ -71,16 +71,16 @@ TracedPath::TracedPath(std::string_view path) : special_(protocol::is_special(pa
 ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
                                  const ObjectId& root, const PathTrace* known) {
   PathTrace trace;
-  if (root.is_null()) return trace;  // the tree before the first commit
+  if (root.is_null()) return trace;  // The empty tree before the first commit.
   const auto& components = path.components();
   PathTrace::Step step{root, 0, false};
   while (true) {
     if (known != nullptr && trace.steps.size() < known->steps.size() &&
         known->steps[trace.steps.size()] == step) {
-      return *known;  // the rest is a function of this step
+      return *known;  // The remaining steps are identical.
     }
     trace.steps.push_back(step);
-    if (step.component == components.size()) {  // the tree of the node itself
+    if (step.component == components.size()) {  // The node is this tree.
       trace.node = HistoryNode{HistoryNode::Kind::kDirectory, step.tree, false, ""};
       return trace;
     }

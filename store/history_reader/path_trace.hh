@@ -1,5 +1,5 @@
-// Follows one Xenstore path through the trees of many commits, cheaply: where a tree on the way is
-// the one seen in the commit before, everything below is known.
+// Looks up one Xenstore path in the trees of many commits efficiently. A lookup stops as soon as it
+// reaches a Git tree that the previous lookup passed through, because the result must be the same.
 #pragma once
 
 #include <optional>
@@ -11,24 +11,25 @@
 
 namespace vxs::store::reader {
 
-/// Where a node is. A leaf is a blob and a line in the `.meta` beside it; a directory is a tree.
+/// The Git representation of a node. A leaf is a blob plus a line in the adjacent `.meta` file; a
+/// directory is a tree.
 struct HistoryNode {
   enum class Kind : std::uint8_t { kLeaf, kDirectory, kSpecial } kind = Kind::kLeaf;
-  ObjectId id;            ///< the blob or the tree
-  bool escaped = false;   ///< kLeaf: the blob holds the value escaped (mode 100755)
-  std::string meta_line;  ///< kLeaf: its line in `.meta`, with its newline; else empty
+  ObjectId id;            ///< ID of the blob or tree.
+  bool escaped = false;   ///< Leaves only: the blob holds an escaped value (mode 100755).
+  std::string meta_line;  ///< Leaves only: the node's `.meta` line, including the newline.
   friend bool operator==(const HistoryNode&, const HistoryNode&) = default;
 };
 
-/// A path cut into what the layout needs of it.
+/// A Xenstore path split into components, each with its Git name and bucket.
 class TracedPath {
  public:
-  /// `path` is a canonical absolute path or an "@name".
+  /// `path` must be a canonical absolute path or a special path ("@name").
   explicit TracedPath(std::string_view path);
 
   struct Component {
     std::string git_name;
-    std::string bucket;  ///< the bucket that precedes it where the directory is fanned out
+    std::string bucket;  ///< The bucket that holds this entry if its parent is fanned out.
   };
   [[nodiscard]] const std::vector<Component>& components() const noexcept { return components_; }
   [[nodiscard]] bool special() const noexcept { return special_; }
@@ -38,22 +39,23 @@ class TracedPath {
   bool special_ = false;
 };
 
-/// What a path met in one commit.
+/// The result of looking up a path in one commit, with the trees that were traversed.
 struct PathTrace {
   struct Step {
     ObjectId tree;
-    std::size_t component = 0;  ///< the component looked up in `tree`
+    std::size_t component = 0;  ///< Index of the path component to look up in `tree`.
     bool in_bucket = false;
     friend bool operator==(const Step&, const Step&) = default;
   };
   std::vector<Step> steps;
-  ObjectId meta;  ///< kLeaf: the `.meta` its line came from
+  ObjectId meta;  ///< Leaves only: the `.meta` blob that contains the node's line.
   std::optional<HistoryNode> node;
-  std::string git_path;  ///< of the node; of a missing one the path of what exists and the rest
+  /// The node's Git path or, if the node does not exist, the path that it would have.
+  std::string git_path;
 };
 
-/// Follows `path` from the tree `root`. `known`, if given, is the trace of the same path in another
-/// tree. Errors: kUnreadable.
+/// Looks up `path` in the tree `root`. `previous` may point to the trace of the same path in
+/// another tree, which speeds up the lookup. Errors: kUnreadable.
 [[nodiscard]] ReadResult<PathTrace> trace_path(const Repository& repository, const TracedPath& path,
                                                const ObjectId& root,
                                                const PathTrace* known = nullptr);

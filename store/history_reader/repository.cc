@@ -25,7 +25,8 @@ ReadResult<Repository> Repository::open(const std::string& path) {
     const char* const why = std::strerror(errno);
     return unreadable(fmt::format("cannot open the history repository {}: {}", path, why));
   }
-  // The objects alone, because libgit2 reads the configuration of a repository that it opens.
+  // Open only the object database: opening the repository would make libgit2 read its
+  // configuration.
   git_odb* odb = nullptr;
   if (git_odb_open(&odb, (path + "/objects").c_str()) != 0) {
     return unreadable(fmt::format("cannot read the objects of {}: {}", path, git_last_message()));
@@ -44,7 +45,7 @@ ReadResult<Repository> Repository::open(const std::string& path) {
 }
 
 ReadResult<ObjectId> Repository::ref(const std::string& name) const {
-  int is_name = 0;  // somebody may have typed "../"
+  int is_name = 0;  // `name` may be user input such as "../".
   git_reference_name_is_valid(&is_name, name.c_str());
   const auto id = is_name != 0 ? RepositoryFiles(*env_, path_, false).read_ref(name) : ObjectId{};
   if (!id)

@@ -1,7 +1,7 @@
-// Read-only access to a history repository: objects, refs, nothing of their meaning.
+// Read-only access to the Git objects and refs of a history repository.
 //
-// Works while the daemon writes: every object is immutable, and a pack that consolidation removed
-// is found again in the new one. Threads: one thread uses a Repository.
+// Safe to use while the daemon is writing: objects are immutable, and if compaction deletes a pack,
+// its objects are found in the replacement pack. A Repository is not thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -19,30 +19,32 @@
 namespace vxs::store::reader {
 
 struct GitRefName {
-  std::string name;  ///< "refs/conflicts/…"
+  std::string name;  ///< Full name, such as "refs/conflicts/17".
   ObjectId target;
 };
 
 class Repository {
  public:
-  /// Opens the bare repository at `path`. It may be a copy that somebody else made: its `config` is
-  /// not read, because Git runs the programs that one names. Errors: kUnreadable (missing, no
-  /// repository, no right).
+  /// Opens the bare repository at `path`. Its `config` file is never read, because the repository
+  /// may be an untrusted copy and a Git configuration can name programs to run. Errors: kUnreadable
+  /// (missing, not a repository, permission denied, or an unsupported layout version).
   [[nodiscard]] static ReadResult<Repository> open(const std::string& path);
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
-  /// The commit refs/heads/main points to. Errors: kNotFound (no commit yet), kUnreadable.
+  /// Returns the commit that refs/heads/main points to. Errors: kNotFound (no commits yet),
+  /// kUnreadable.
   [[nodiscard]] ReadResult<ObjectId> main_head() const;
-  /// All direct refs whose name begins with `prefix`, ordered by name. It ends with a slash.
+  /// Returns all direct refs under `prefix`, sorted by name. `prefix` must end with a slash.
   [[nodiscard]] ReadResult<std::vector<GitRefName>> refs(std::string_view prefix) const;
-  /// The target of one ref. Errors: kNotFound, kUnreadable.
+  /// Returns the target of a ref. Errors: kNotFound, kUnreadable.
   [[nodiscard]] ReadResult<ObjectId> ref(const std::string& name) const;
-  /// The object whose id begins with `hex` (7..40 digits). Errors: kNotFound, kUsage (ambiguous).
+  /// Expands an abbreviated object ID (7 to 40 digits). Errors: kNotFound, kUsage (ambiguous).
   [[nodiscard]] ReadResult<ObjectId> expand(const std::string& hex) const;
 
-  /// The bytes of a commit, tree or blob. Errors: kUnreadable (missing, of another type, damaged).
+  /// Returns the raw bytes of a commit, tree or blob. Errors: kUnreadable (missing, wrong type or
+  /// corrupt).
   [[nodiscard]] ReadResult<std::string> object(const ObjectId& id, git_object_t type) const;
-  /// For the null id the empty tree.
+  /// Returns the raw bytes of a tree. The null ID stands for the empty tree.
   [[nodiscard]] ReadResult<std::string> tree(const ObjectId& id) const {
     return id.is_null() ? std::string() : object(id, GIT_OBJECT_TREE);
   }
@@ -50,7 +52,7 @@ class Repository {
     return object(id, GIT_OBJECT_BLOB);
   }
 
-  /// What was read of the index, or made in its place (line.hh), by the newest commit.
+  /// Cache of the index parts that chain walks have loaded or built, keyed by their newest commit.
   using Parts = std::unordered_map<ObjectId, std::shared_ptr<const IndexPart>, ObjectIdHash>;
   [[nodiscard]] Parts& parts() const noexcept { return *parts_; }
 
@@ -59,7 +61,7 @@ class Repository {
 
   std::string path_;
   std::unique_ptr<Env> env_ = make_posix_env();
-  std::unique_ptr<GitLibrary> library_;  // outlives odb_
+  std::unique_ptr<GitLibrary> library_;  // Must outlive odb_.
   GitOdb odb_;
   std::unique_ptr<Parts> parts_ = std::make_unique<Parts>();
 };

@@ -65,7 +65,7 @@ CommitRequests requests_of(const HistoryCommit& commit) {
     }
     request.op = op;
     request.path = take_word(rest);
-    // "3→4": a value shows no arrow of its own, it would be escaped.
+    // A write is formatted as "3→4". An arrow inside a value is escaped, so this is unambiguous.
     constexpr std::string_view kArrow = "→";
     const std::size_t arrow = rest.find(kArrow);
     request.outcome = arrow == std::string_view::npos ? rest : rest.substr(arrow + kArrow.size());
@@ -73,7 +73,7 @@ CommitRequests requests_of(const HistoryCommit& commit) {
     if (is_path) {
       result.requests.push_back(std::move(request));
     } else {
-      result.complete = false;  // "… and 12 more"
+      result.complete = false;  // The "… and 12 more" line.
     }
   }
   result.summary = summarize(commit, result.requests);
@@ -90,7 +90,7 @@ Retold::Retold(const HistoryCommit& commit) {
     const std::string_view op = take_word(rest);
     const std::string_view path = take_word(rest);
     complete_ = path.starts_with('/') || path.starts_with('@');
-    if (!complete_) break;  // "… and 12 more"
+    if (!complete_) break;  // The "… and 12 more" line.
     ShownChange& change = changes_.emplace_back();
     change.kind = kind_of(op);
     change.implicit = op.ends_with('+');
@@ -129,7 +129,8 @@ CommitConnection connection_of(const HistoryCommit& commit) {
   if (!rest.empty() && parse_whole(take_word(rest), id)) connection.id = id;
   connection.peer = rest;
   while (!rest.empty()) {
-    constexpr std::string_view kCommand = "command=";  // the last one; it may have spaces
+    // `command=` is the last field, and its value may contain spaces.
+    constexpr std::string_view kCommand = "command=";
     if (rest.starts_with(kCommand)) {
       connection.command = rest.substr(kCommand.size());
       break;

@@ -1,4 +1,4 @@
-// The `Request:` and `Conflicts-With:` trailers of a commit.
+// Parses the `Request:`, `Conflicts-With:` and `Connection:` trailers of a commit.
 #pragma once
 
 #include <optional>
@@ -14,34 +14,38 @@ namespace vxs::store::reader {
 
 /// One `Request:` trailer.
 struct CommitRequest {
-  std::string op;         ///< create, write, rm, perms
-  bool implicit = false;  ///< an ancestor made on the way (create+)
+  std::string op;         ///< "create", "write", "rm" or "perms".
+  bool implicit = false;  ///< An implicitly created ancestor ("create+").
   std::string path;
-  std::string outcome;  ///< the value as the commit shows it (create, write), or the permissions
+  /// The new value (create, write) or permissions, as formatted in the trailer.
+  std::string outcome;
 };
 
 struct CommitRequests {
   std::vector<CommitRequest> requests;
-  bool complete = true;  ///< false if the commit lists only the first of them
+  bool complete = true;  ///< False if the commit's request list is truncated.
 
-  /// The op if all requests have the same, "transaction" or "several" if not; "split", "snapshot"
-  /// or "gap" for commits of the store; "introduced", "shutdown", "resumed", "uuid-changed" or
-  /// "released" for those of a domain's life; "" if the commit says nothing.
+  /// Classifies the commit as a whole:
+  /// - the common `op` of all requests, or "transaction" or "several" if they differ;
+  /// - "split", "snapshot" or "gap" for a bookkeeping commit;
+  /// - "introduced", "shutdown", "resumed", "uuid-changed" or "released" for a domain event;
+  /// - "" if none of these applies.
   std::string summary;
 };
 [[nodiscard]] CommitRequests requests_of(const HistoryCommit& commit);
 
-/// A commit as the writer's functions take it (store/history/subject.hh, deed.hh).
+/// Converts a parsed commit back into the MessageParts that the history writer uses, so that
+/// readers can reuse the writer's code to describe the commit.
 class Retold {
  public:
-  /// `commit` outlives this object.
+  /// `commit` must outlive this object.
   explicit Retold(const HistoryCommit& commit);
   Retold(const Retold&) = delete;
   Retold& operator=(const Retold&) = delete;
-  /// Its changes, as far as they are listed, and who made them. Names of VMs are not known.
+  /// Returns the listed changes and their author. VM names are not filled in.
   [[nodiscard]] const MessageParts& parts() const noexcept { return parts_; }
   [[nodiscard]] bool complete() const noexcept { return complete_; }
-  /// How often it wrote, if that is all it did: "write /a 1→9 ×118".
+  /// Returns N if the commit consists of one repeated write, as in "write /a 1→9 ×N"; otherwise 1.
   [[nodiscard]] std::uint64_t times() const noexcept { return changes_.size() == 1 ? times_ : 1; }
 
  private:
@@ -52,24 +56,27 @@ class Retold {
   bool complete_ = true;
 };
 
-/// What made a transaction fail.
+/// The cause of a transaction conflict, from the `Conflicts-With:` trailer.
 struct ConflictCause {
-  std::optional<Seq> seq;      ///< the commit that changed `path`; nothing: unknown
-  std::optional<DomId> domid;  ///< its domain; nothing: unknown
-  std::string request, path;   ///< the request whose answer was no longer true
+  std::optional<Seq> seq;      ///< The record that changed `path`, if known.
+  std::optional<DomId> domid;  ///< The domain that changed `path`, if known.
+  std::string request, path;   ///< The request whose reply was invalidated.
 };
+/// Returns nullopt if the trailer is missing or malformed.
 [[nodiscard]] std::optional<ConflictCause> conflict_cause(const HistoryCommit& commit);
 
-/// `Connection:`.
+/// The contents of the `Connection:` trailer.
 struct CommitConnection {
   std::optional<std::uint64_t> id;
-  std::string peer;     ///< "pid=812 uid=0 command=xenstore-write", "" for a ring
-  std::string command;  ///< "xenstore-write", escaped
-  Seq first_seq = 0;    ///< the commit that has Started-By; 0: this one, or none
+  std::string peer;     ///< For example "pid=812 uid=0 command=xenstore-write"; empty for a ring.
+  std::string command;  ///< For example "xenstore-write". Escaped.
+  /// The commit that has this connection's `Started-By:` trailer; 0 if it is this commit or if
+  /// there is none.
+  Seq first_seq = 0;
 };
 [[nodiscard]] CommitConnection connection_of(const HistoryCommit& commit);
 
-/// Takes the first word and the space behind it off `rest`.
+/// Removes the first word and the following space from `rest`, and returns the word.
 [[nodiscard]] std::string_view take_word(std::string_view& rest);
 
 }  // namespace vxs::store::reader

@@ -16,10 +16,10 @@ namespace vxs::store::reader {
 namespace {
 
 constexpr double kDay = 86'400;
-/// What was written in less than an hour says nothing of a day.
+/// The shortest period, in seconds, from which a daily growth rate is extrapolated.
 constexpr std::int64_t kShortest = 3600;
 
-/// The bytes of each stretch of packs that readers need.
+/// Returns the size in bytes of each pack group, excluding obsolete packs.
 std::map<std::string, std::uint64_t> bytes_of_stretches(const std::string& path) {
   const std::string obsolete = read_text(path + "/vxenstored/obsolete").value_or("");
   std::map<std::string, std::uint64_t> bytes;
@@ -47,8 +47,8 @@ double a_day(std::uint64_t bytes, std::int64_t seconds) {
   return seconds < kShortest ? 0 : static_cast<double>(bytes) * kDay / static_cast<double>(seconds);
 }
 
-/// Of the stretches "rollup/1m 0" and "rollup/1m 1234" the newer one is written anew from half of
-/// the other.
+/// Measures a rollup branch. It can have two pack groups, such as "rollup/1m 0" and "rollup/1m
+/// 1234". They overlap, because trimming rewrites half of the older group into the newer one.
 LineSize measure_line(const std::map<std::string, std::uint64_t>& stretches, const Times& times,
                       const std::string& name, std::int64_t now) {
   LineSize line;
@@ -63,11 +63,11 @@ LineSize measure_line(const std::map<std::string, std::uint64_t>& stretches, con
   return line;
 }
 
-/// Of main and its epochs, which follow each other.
+/// Measures main and its epochs, which cover consecutive periods.
 LineSize measure_changes(const std::map<std::string, std::uint64_t>& stretches,
                          const Times& times) {
   LineSize line;
-  bool is_known = true;  // false for packs that were fetched from another host
+  bool is_known = true;  // Start times are unknown for packs fetched from another host.
   for (const auto& [stretch, bytes] : stretches) {
     if (!stretch.empty() && !stretch.starts_with(kEpoch)) continue;
     line.bytes += bytes;
@@ -79,14 +79,14 @@ LineSize measure_changes(const std::map<std::string, std::uint64_t>& stretches,
   return line;
 }
 
-/// When the oldest epoch ended; nothing if none has.
+/// Returns the end time of the oldest epoch, or nullopt if no epoch has ended.
 ReadResult<std::optional<std::int64_t>> end_of_oldest_epoch(const Repository& repository) {
   const auto refs = repository.refs(kEpochs);
   if (!refs) return tl::make_unexpected(refs.error());
   std::optional<std::int64_t> end;
   for (const GitRefName& ref : *refs) {
     const auto commit = read_commit(repository, ref.target);
-    if (!commit) continue;  // it went a moment ago
+    if (!commit) continue;  // The epoch has just expired.
     end = earlier(end, commit->committer_time);
   }
   return end;

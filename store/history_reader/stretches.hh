@@ -1,5 +1,4 @@
-// What the parts of a history take of the disk, and since when they are there
-// (docs/git-layout.md, "The size").
+// Measures the disk usage and age of each retention tier of the history. See docs/git-layout.md.
 #pragma once
 
 #include <cstdint>
@@ -9,19 +8,20 @@
 
 namespace vxs::store::reader {
 
-/// What `main` and its epochs, `minutes`, or `hours` have.
+/// Disk usage of one tier: `main` with its epochs, `rollup/1m`, or `rollup/1h`.
 struct LineSize {
-  std::uint64_t bytes = 0;            ///< of all its packs
-  std::optional<std::int64_t> since;  ///< s since 1970; nothing: not known
-  double bytes_a_day = 0;             ///< that it grows by; 0: not known
+  std::uint64_t bytes = 0;            ///< Total size of the tier's packs.
+  std::optional<std::int64_t> since;  ///< Start of the tier in seconds since 1970, if known.
+  double bytes_a_day = 0;             ///< Growth rate; 0 if unknown.
 };
 
 struct HistorySize {
   LineSize changes, minutes, hours;
 };
 
-/// Reads no commits, but files that only the daemon's own repository has. `now`: s since 1970.
-/// Errors: kNotFound (a clone), kUnreadable.
+/// Measures the history from pack sizes and state files that only the daemon's own repository has,
+/// without walking the commits. `now` is in seconds since 1970. Errors: kNotFound (the repository
+/// is a clone), kUnreadable.
 [[nodiscard]] ReadResult<HistorySize> measure_history(const Repository& repository,
                                                       std::int64_t now);
 

@@ -15,7 +15,7 @@ struct Pair {
   bool below_removed = false;
 };
 
-/// Both sides of one name while two directories are compared.
+/// Maps each child name to its old and new node while two directories are compared.
 using Sides = std::map<std::string, std::pair<MaybeNode, MaybeNode>, std::less<>>;
 
 class Differ {
@@ -57,7 +57,7 @@ class Differ {
     return {};
   }
 
-  /// Reads value, permissions and creation of one side.
+  /// Reads a node's value and permissions, and returns its creation key.
   static ReadResult<CreatedKey> read_side(const TreeView& view, const HistoryNode& node,
                                           std::optional<std::string>& value,
                                           std::vector<protocol::PermEntry>& perms) {
@@ -70,7 +70,8 @@ class Differ {
     return meta->created;
   }
 
-  /// Whether two directories have the same value and permissions, because the same files hold them.
+  /// Returns true if both nodes are directories with identical `.value` and `.meta` files, so that
+  /// only their children can differ.
   [[nodiscard]] ReadResult<bool> differ_below_only(const Pair& pair) const {
     const auto is_directory = [](const MaybeNode& node) {
       return node && node->kind == HistoryNode::Kind::kDirectory;
@@ -113,7 +114,8 @@ class Differ {
     return change;
   }
 
-  /// Adds the children that may differ on the other side.
+  /// Adds the children of one side to `sides`, skipping those known to be the same on the other
+  /// side.
   static ReadResult<void> add_side(const Repository& repository,
                                    const std::vector<ChildContainer>& containers,
                                    const std::vector<ChildContainer>& others, bool is_from,
@@ -148,7 +150,8 @@ class Differ {
     if (auto done = add_side(from_.repository(), *from, *to, true, sides); !done) return done;
     if (auto done = add_side(to_.repository(), *to, *from, false, sides); !done) return done;
     const std::string prefix = pair.path == "/" ? "/" : pair.path + "/";
-    for (auto side = sides.rbegin(); side != sides.rend(); ++side) {  // the stack turns them round
+    // Push in reverse, so that the children are popped in name order.
+    for (auto side = sides.rbegin(); side != sides.rend(); ++side) {
       auto& [from_node, to_node] = side->second;
       if (from_node == to_node) continue;
       stack_.push_back({prefix + side->first, std::move(from_node), std::move(to_node), !pair.to});

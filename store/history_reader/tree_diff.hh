@@ -1,5 +1,5 @@
-// What changed between two commits, as Xenstore sees it: values, permissions, nodes that came and
-// went. Buckets, `.meta` files and a leaf's move into a directory do not show.
+// Compares two commits at the Xenstore level: values, permissions, and created and removed nodes.
+// Storage details are not reported: buckets, `.meta` files, and leaves that became directories.
 #pragma once
 
 #include <functional>
@@ -13,22 +13,24 @@
 
 namespace vxs::store::reader {
 
-/// One node that differs. A node that was removed and made anew has created and removed both set.
+/// A node that differs. If the node was removed and recreated, both `created` and `removed` are
+/// set.
 struct NodeChange {
   std::string path;
   bool created = false;
   bool removed = false;
-  bool below_removed = false;                       ///< removed because its parent is
-  std::optional<std::string> old_value, new_value;  ///< set where the node exists on that side
-  std::vector<protocol::PermEntry> old_perms, new_perms;  ///< empty where it does not exist
+  bool below_removed = false;                       ///< Removed together with its parent.
+  std::optional<std::string> old_value, new_value;  ///< Nullopt where the node does not exist.
+  std::vector<protocol::PermEntry> old_perms, new_perms;  ///< Empty where the node does not exist.
 
   [[nodiscard]] bool value_changed() const { return old_value != new_value; }
   [[nodiscard]] bool perms_changed() const { return old_perms != new_perms; }
 };
 
-/// Calls `visit` for each difference at and below `path` ("/" for everything, special nodes
-/// included) until it returns false. Parents come before children, siblings by name. Costs what
-/// differs, not what is there. Errors: kUnreadable; what was visited before is right.
+/// Calls `visit` for each difference at and below `path` until it returns false. The path "/"
+/// includes the special nodes. Parents precede their children, and siblings are sorted by name. The
+/// cost depends on the size of the difference, not of the trees. Errors: kUnreadable; differences
+/// reported before the error are valid.
 [[nodiscard]] ReadResult<void> diff_trees(const TreeView& from, const TreeView& to,
                                           std::string_view path,
                                           const std::function<bool(const NodeChange&)>& visit);

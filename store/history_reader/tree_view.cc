@@ -11,7 +11,7 @@
 namespace vxs::store::reader {
 namespace {
 
-/// The file `.meta` of a tree, "" if it has none.
+/// Returns the contents of a tree's `.meta` file, or "" if it has none.
 ReadResult<std::string> meta_file(const Repository& repository, std::string_view tree) {
   const auto entry = find_entry(tree, ".meta");
   return entry ? repository.blob(entry->id) : std::string();
@@ -21,7 +21,7 @@ tl::unexpected<ReadError> bad_meta(const ObjectId& where) {
   return unreadable(fmt::format("cannot parse the .meta file for object {}", where.hex()));
 }
 
-/// The full name of a `~h…` directory, from its own `.meta`.
+/// Reads the full name of a directory with a hashed name (`~h…`) from its `.meta` file.
 ReadResult<std::string> hashed_directory_name(const Repository& repository, const ObjectId& id) {
   const auto tree = repository.tree(id);
   if (!tree) return tl::make_unexpected(tree.error());
@@ -32,7 +32,8 @@ ReadResult<std::string> hashed_directory_name(const Repository& repository, cons
   return std::string(line->full_name);
 }
 
-/// Moves `at` on in its tree to where `wanted` belongs. True if it is there, with the same content.
+/// Advances `cursor` through `tree` to the sort position of `target`. Returns true if the entry
+/// there is identical to `target`.
 bool advance_to(std::string_view tree, std::optional<TreeEntry>& at, const TreeEntry& wanted) {
   const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
   while (at && comes_before(at->name, is_tree(*at), wanted.name, is_tree(wanted))) {
@@ -79,7 +80,7 @@ ReadResult<void> append_children(const Repository& repository, const ObjectId& c
   if (!file) return tl::make_unexpected(file.error());
   const auto other = repository.tree(besides);
   if (!other) return tl::make_unexpected(other.error());
-  const auto others_file = meta_file(repository, *other);  // it has the permissions of leaves
+  const auto others_file = meta_file(repository, *other);  // Holds the permissions of the leaves.
   const bool has_same_meta = others_file && *others_file == *file;
   auto others_entry = entry_at(*other, 0);
   for (std::size_t at = 0; at < tree->size();) {

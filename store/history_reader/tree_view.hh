@@ -1,5 +1,5 @@
-// The Xenstore tree of one commit: nodes by path, values, permissions, children in creation order.
-// Knows the layout of docs/git-layout.md and hides it.
+// A read-only view of the Xenstore tree in one commit: nodes, values, permissions and children. It
+// hides the storage layout described in docs/git-layout.md.
 #pragma once
 
 #include <optional>
@@ -15,12 +15,12 @@ namespace vxs::store::reader {
 
 /// A child of a directory.
 struct HistoryChild {
-  std::string name;  ///< Xenstore name
+  std::string name;  ///< The Xenstore name, which may differ from the Git name.
   HistoryNode node;
 };
 
 struct NodeMeta {
-  CreatedKey created;  ///< siblings sort by it; none of a special node
+  CreatedKey created;  ///< Sort key for the creation order of siblings; zero for special nodes.
   std::vector<protocol::PermEntry> perms;
 };
 
@@ -32,18 +32,21 @@ class TreeView {
   [[nodiscard]] const Repository& repository() const noexcept { return *repository_; }
   [[nodiscard]] const ObjectId& root() const noexcept { return root_; }
 
-  /// The node at a canonical absolute path or "@name"; nothing if there is none.
+  /// Returns the node at a canonical absolute path or special path ("@name"), or nullopt if it does
+  /// not exist.
   [[nodiscard]] ReadResult<std::optional<HistoryNode>> find(std::string_view path) const;
 
-  /// Any bytes; a special node has none. `is_left_out` becomes true if history does not have the
-  /// value, but at most something in its place (docs/git-layout.md, "The tree").
+  /// Returns the node's value, which may contain arbitrary bytes and is empty for special nodes.
+  /// Sets `*is_omitted` if the history lacks the real value and holds at most a placeholder
+  /// (docs/git-layout.md, "The tree").
   [[nodiscard]] ReadResult<std::string> value(const HistoryNode& node,
                                               bool* is_left_out = nullptr) const;
-  /// Errors: kUnreadable for a `.meta` that is missing or breaks the format.
+  /// Returns the node's metadata. Errors: kUnreadable if `.meta` is missing or malformed.
   [[nodiscard]] ReadResult<NodeMeta> meta(const HistoryNode& node) const;
-  /// Children in Git's order.
+  /// Returns the children in Git's order.
   [[nodiscard]] ReadResult<std::vector<HistoryChild>> children(const HistoryNode& node) const;
-  /// The same in creation order, as DIRECTORY lists them; reads two objects per child directory.
+  /// Returns the children in creation order, as DIRECTORY lists them. Reads two more objects for
+  /// each child that is a directory.
   [[nodiscard]] ReadResult<std::vector<HistoryChild>> children_in_order(
       const HistoryNode& node) const;
 
@@ -52,20 +55,21 @@ class TreeView {
   ObjectId root_;
 };
 
-/// The value in a blob: the last newline is not part of it.
+/// Reads the value stored in a blob, removing the final newline and unescaping it if `is_escaped`.
 [[nodiscard]] ReadResult<std::string> read_value(const Repository& repository, const ObjectId& blob,
                                                  bool is_escaped);
 
 /// A tree that holds children of one directory: the directory itself or one of its buckets.
 struct ChildContainer {
-  std::string bucket;  ///< "" for the directory itself
+  std::string bucket;  ///< Empty for the directory itself.
   ObjectId tree;
 };
-/// The containers of a directory: itself first, then its buckets in order.
+/// Returns the containers of a directory: the directory itself, then its buckets in order.
 [[nodiscard]] ReadResult<std::vector<ChildContainer>> child_containers(const Repository& repository,
                                                                        const ObjectId& directory);
-/// Appends the children in one container. Some of those that are the same in the container
-/// `besides` are left out, and the same ones where the two change places.
+/// Appends the children in `container` to `out`. Children that are identical in the container
+/// `baseline` may be skipped. The skipping is symmetric: swapping the two containers skips the same
+/// children.
 [[nodiscard]] ReadResult<void> append_children(const Repository& repository,
                                                const ObjectId& container,
                                                std::vector<HistoryChild>& out,

@@ -22,7 +22,7 @@ namespace {
 
 std::string home_of(DomId domid) { return fmt::format("/local/domain/{}", domid); }
 
-/// The Seq with which the home of a VM was made; 0: it has none.
+/// Returns the sequence number that created the VM's domain path, or 0 if the path does not exist.
 ReadResult<Seq> made_at(const TreeView& tree, DomId domid) {
   const auto home = tree.find(home_of(domid));
   if (!home) return tl::make_unexpected(home.error());
@@ -32,7 +32,7 @@ ReadResult<Seq> made_at(const TreeView& tree, DomId domid) {
   return meta->created.seq;
 }
 
-/// The whole name that a node of a tree holds; "" if there is none.
+/// Returns the untruncated value of a name node, or "" if it is missing or not stored.
 std::string name_at(const TreeView& tree, const std::string& path) {
   const auto node = tree.find(path);
   if (!node || !*node) return {};
@@ -45,17 +45,17 @@ std::string whole_name_in(const TreeView& tree, DomId domid) {
   return name_at(tree, home_of(domid) + "/name");
 }
 
-/// What somebody typed.
+/// A parsed VM argument. Unset fields match any VM.
 struct Wanted {
-  std::string name;                        ///< as commits show it, which may cut it; "": any
-  std::optional<std::string> whole_name;   ///< nothing: it was typed as commits show it
-  std::optional<DomId> domid;              ///< nothing: any
-  std::optional<Incarnation> incarnation;  ///< nothing: any
-  std::string uuid;                        ///< in lower case, if the name may also be a UUID
-  std::string moment;                      ///< "": none
+  std::string name;  ///< Formatted as in commit messages, so possibly truncated.
+  std::optional<std::string> whole_name;  ///< Unset if the user gave the formatted name.
+  std::optional<DomId> domid;
+  std::optional<Incarnation> incarnation;
+  std::string uuid;    ///< Lower case. Set if the name could also be a UUID.
+  std::string moment;  ///< The text after "@", if any.
 
   [[nodiscard]] bool is_domid() const { return name.empty() && domid && !incarnation; }
-  /// Whether the VM has the name that is wanted.
+  /// Returns true if domain `id` has the requested name in `tree`.
   [[nodiscard]] bool is_name_in(const TreeView& tree, DomId id) const {
     return is_name(whole_name_in(tree, id));
   }
@@ -86,7 +86,7 @@ std::optional<Wanted> parse(std::string_view text) {
   } else if (text.find('/') != std::string_view::npos) {
     return std::nullopt;
   }
-  // As it is, or as it was printed.
+  // Accept both the raw name and the quoted or truncated form that vxs prints.
   const bool is_printed = text.starts_with('"') || text.ends_with("…");
   wanted.name = is_printed ? std::string(text) : shown_value(text);
   if (!is_printed) wanted.whole_name = text;
@@ -96,8 +96,8 @@ std::optional<Wanted> parse(std::string_view text) {
   return text.empty() ? std::nullopt : std::optional(wanted);
 }
 
-/// Calls `visit(record)` for each commit on the line that has one of the keys that `wants` names,
-/// newest first, with the transaction that it brought in, each record of a folded one by itself.
+/// Calls `visit` for each record selected by `query`, newest first. A merge is replaced by its
+/// transaction's commit, and a squashed commit is expanded into its records.
 ReadResult<void> walk_records(const Repository& repository, const ObjectId& newest,
                               const LineQuery& query,
                               const std::function<bool(const HistoryCommit&)>& visit) {
@@ -116,7 +116,8 @@ ReadResult<void> walk_records(const Repository& repository, const ObjectId& newe
   return done ? read : done;
 }
 
-/// The domids that a commit gave this name, or another that looks the same where it is cut.
+/// Returns the domids to which `commit` gave the requested name, or a name that is identical after
+/// truncation.
 std::vector<DomId> named_by(const HistoryCommit& commit, const Wanted& wanted) {
   std::vector<DomId> named;
   for (const CommitRequest& request : requests_of(commit).requests) {
@@ -130,7 +131,7 @@ std::vector<DomId> named_by(const HistoryCommit& commit, const Wanted& wanted) {
   return named;
 }
 
-/// True if the commit says that the VM was introduced with this incarnation.
+/// Returns true if `commit` records the introduction of the requested domid and incarnation.
 bool introduces(const HistoryCommit& commit, const Wanted& wanted) {
   return commit.trailer("Domain-Event") == "introduced" &&
          commit.number("Domain") == *wanted.domid &&
@@ -142,7 +143,7 @@ class Finder {
   Finder(const Repository& repository, const ObjectId& now, const Wanted& wanted)
       : repository_(repository), now_(now), wanted_(wanted) {}
 
-  /// The life in the tree of a commit; nothing if it is not there.
+  /// Returns the matching instance in the tree of `commit`, or nullopt if there is none.
   ReadResult<std::optional<VmLife>> in(const ObjectId& commit) {
     const auto head = read_commit_head(repository_, commit);
     if (!head) return tl::make_unexpected(head.error());
@@ -160,7 +161,7 @@ class Finder {
     return VmLife{.domid = *domid, .from = *from};
   }
 
-  /// The last one before `now` that is not there any more.
+  /// Searches backwards from `now_` for the most recent matching instance.
   ReadResult<std::optional<VmLife>> before() {
     std::optional<VmLife> found;
     ReadResult<Seq> from = Seq{0};
@@ -190,7 +191,7 @@ class Finder {
     return found;
   }
 
-  /// Looks up when the life ended.
+  /// Returns `instance` with the sequence number of its removal filled in, if it was removed.
   ReadResult<VmLife> with_end(VmLife life) {
     const std::string home = home_of(life.domid);
     LineQuery query{.after_seq = life.from};
@@ -201,7 +202,8 @@ class Finder {
       return request.op == "rm" && request.path == home;
     };
     const auto done = walk_records(repository_, now_, query, [&](const HistoryCommit& commit) {
-      if (commit.seq() <= life.from) return false;  // in the fold in which it began
+      // Stop at older records in the squashed commit that created the instance.
+      if (commit.seq() <= life.from) return false;
       if (std::ranges::any_of(requests_of(commit).requests, is_removal)) life.to = commit.seq();
       return true;
     });
@@ -235,7 +237,7 @@ class Finder {
     if (!children) return tl::make_unexpected(children.error());
     for (const HistoryChild& child : *children) {
       const auto domid = whole_number<DomId>(child.name);
-      const TreeView home(repository_, child.node.id);  // its nodes are found there at once
+      const TreeView home(repository_, child.node.id);  // Avoids a lookup from the root.
       if (domid && child.node.kind == HistoryNode::Kind::kDirectory &&
           (wanted_.is_name(name_at(home, "/name")) || has_uuid(root, *domid))) {
         return domid;

@@ -1,4 +1,4 @@
-// VMs as people name them: which domid, and which part of the history is about that life of it.
+// Resolves a VM's name, domid or UUID to a domain instance in the history, and formats VM labels.
 #pragma once
 
 #include <map>
@@ -14,22 +14,24 @@
 
 namespace vxs::store::reader {
 
-/// A domid and the Seqs at which it was this VM.
+/// A domain instance: a domid and the range of sequence numbers during which it belonged to one VM.
 struct VmLife {
   DomId domid = 0;
-  Seq from = 0;      ///< 0: all lives of the domid up to `to`
-  Seq to = ~Seq{0};  ///< ~0: it is there now
+  Seq from = 0;      ///< 0 selects all instances of the domid up to `to`.
+  Seq to = ~Seq{0};  ///< ~0 if the instance still exists.
   friend bool operator==(const VmLife&, const VmLife&) = default;
 };
 
-/// Understands
-///   5, dom5        the domid, in all its lives
-///   web1, web1/7   the VM of that name (and domid): the one that is there, else the last one
-///   a UUID         the domain that has it, else the last one that had it
-///   dom5#161       the life with that incarnation
-/// and behind each of them @MOMENT (moment.hh): the life at that time. `now` is the commit that "is
-/// there" means. A name that is not there costs a look at all commits before it, unless `ever` is
-/// false: then it is not found. Errors: kNotFound, kUsage, kUnreadable.
+/// Finds the domain instance that `text` names:
+///   5, dom5        all instances of the domid
+///   web1, web1/7   the existing VM with that name (and domid), or else the most recent one
+///   a UUID         the existing domain with that UUID, or else the most recent one
+///   dom5#161       the instance with that incarnation
+/// Each form may be followed by @REV to select the instance that existed at that revision.
+///
+/// `now` is the commit that determines which VMs exist. Finding a name that no longer exists
+/// requires a search of all earlier commits; if `search_history` is false, the lookup fails
+/// instead. Errors: kNotFound, kUsage, kUnreadable.
 [[nodiscard]] ReadResult<VmLife> find_vm(const Repository& repository, const ObjectId& now,
                                          std::string_view text, bool ever = true);
 
@@ -44,35 +46,38 @@ struct NameAndDomid {
 /// points into `text`.
 [[nodiscard]] std::optional<NameAndDomid> parse_vm_label(std::string_view text);
 
-/// Whether `text` has the form of a UUID.
+/// Returns true if `text` has the form of a UUID.
 [[nodiscard]] bool looks_like_uuid(std::string_view text) noexcept;
 
-/// The domain's file in `.special/domains` of a commit's tree; "" if it has none.
+/// Returns the contents of the domain's file in `.special/domains`, or "" if `tree` has none.
 [[nodiscard]] std::string domain_file(const Repository& repository, const ObjectId& tree,
                                       DomId domid);
 
-/// Whether a tree has the nodes of that life, and not those of another VM with its domid. Of all
-/// lives of a domid: true.
+/// Returns true if `tree` contains the nodes of this instance, rather than those of another VM with
+/// the same domid. Always true if `vm` selects all instances of a domid.
 [[nodiscard]] ReadResult<bool> is_there(const TreeView& tree, const VmLife& vm);
 
-/// The name of a VM in a tree, as commits show it; "" if it has none.
+/// Returns a VM's name in `tree`, formatted as in commit messages, or "" if it has none.
 [[nodiscard]] std::string vm_name_in(const TreeView& tree, DomId domid);
 
-/// Makes labels that find_vm() understands: "web1 (dom7)", or "dom7" if the name is unknown. Caches
-/// the last name of each life, because callers print many.
+/// Formats labels that find_vm() accepts: "web1 (dom7)", or "dom7" if the name is unknown. Caches
+/// one name for each domain instance, because callers print many labels. `repository` must outlive
+/// this object.
 class VmLabels {
  public:
   explicit VmLabels(const Repository& repository) : repository_(repository) {}
-  /// Of a VM that was there after the commit or before it.
+  /// Returns the label of a VM that existed just after `commit` or just before it.
   [[nodiscard]] std::string of(const HistoryCommit& commit, DomId domid);
-  /// "web1:device/vif/0/state" for a path in the home of a VM with a plain name, else the path.
+  /// Abbreviates a path under a guest's domain path, as in "web1:device/vif/0/state". Uses "domN:"
+  /// if the name is unknown or contains special characters. Other paths are returned unchanged.
   [[nodiscard]] std::string path(const HistoryCommit& commit, std::string_view path);
   [[nodiscard]] const Repository& repository() const noexcept { return repository_; }
 
  private:
-  /// Whatever ends a life changes the Seq with which its home was made.
+  /// Identifies an instance by its domid and the sequence number that created its domain path,
+  /// which differs for every instance.
   using Life = std::pair<DomId, Seq>;
-  /// "" if the name is unknown.
+  /// Returns "" if the name is unknown.
   [[nodiscard]] const std::string& name(const HistoryCommit& commit, DomId domid);
   const Repository& repository_;
   std::map<Life, std::string> names_;

@@ -1,4 +1,4 @@
-// A text that is a number and nothing else.
+// Strict parsing of decimal integers.
 #pragma once
 
 #include <charconv>
@@ -8,7 +8,8 @@
 
 namespace vxs::store::reader {
 
-/// Nothing for any other text, or a number that does not fit.
+/// Parses all of `text` as a decimal integer. Returns nullopt if it is empty, contains other
+/// characters or is out of range for `Number`.
 template <typename Number>
 [[nodiscard]] std::optional<Number> whole_number(std::string_view text) noexcept {
   Number value{};
