@@ -93,7 +93,7 @@ question('why did a VM with a reused domid fail', '#/timeline?show=failed', asyn
 
 question('when did vif0 of web1 connect, and how long was each step', '', async (hand) => {
   await lineOf('web1');
-  await hand.open(page.locator('.life:has-text("web1")').locator('.lane.device:has-text("vif0")'));
+  await hand.open(page.locator('.instance:has-text("web1")').locator('.lane.device:has-text("vif0")'));
   const steps = await said('aside .device[open] .steps', 'frontend Connected');
   assert.match(steps, /\d\d:\d\d:\d\d\.\d{3}\s+\+[\d.]+ m?s\s+frontend Connected/);
 });
@@ -193,7 +193,7 @@ test('the keyboard alone: a view, a line, its panel, search, and back', () =>
     await page.keyboard.press('/');
     await page.keyboard.type('hang1');
     await page.keyboard.press('Enter');
-    await said('.found', 'hung');
+    await said('.result', 'hung');
     await page.keyboard.press('Escape');
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');

@@ -193,7 +193,7 @@ test('when the server ends the page says so, and finds the next one', async () =
   const { port } = new URL(server.origin);
   await page.locator('.change').first().waitFor();
   assert.equal(await server.stop(), 0);
-  await page.locator('.state.lost').waitFor();
+  await page.locator('.state.disconnected').waitFor();
   assert.ok((await page.locator('.change').count()) > 0, 'what was there stays');
   server = await startServer([], daemon.environment, port);
   await page.getByText('Open the full URL').waitFor(); // it has another token

@@ -1,7 +1,7 @@
 # The page of `vxs web`. Its files are part of the program, as they are.
 set(page
-  app.js changes.js client.js conflicts.js hosts.js icon.svg index.html keys.js lanes.js life.js lives.js log.js
-  preact.js route.js search.js style.css time.js tree.js writers.js)
+  app.js changes.js client.js conflicts.js hosts.js icon.svg index.html keyboard.js lanes.js log.js
+  preact.js route.js search.js style.css time.js timeline.js tree.js vm_panel.js writers.js)
 set(labels "")
 set(rows "")
 set(files "")

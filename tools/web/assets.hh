@@ -7,7 +7,7 @@
 namespace vxs::web {
 
 struct Asset {
-  std::string_view name;  ///< "lives.js"
+  std::string_view name;  ///< "timeline.js"
   std::string_view bytes;
 };
 [[nodiscard]] std::span<const Asset> assets();

@@ -1,199 +1,202 @@
-// Asks the server. A question is a command of vxs, and its answer are the lines that `vxs --json` prints:
-// vxs-json(5) has their keys.
+// The API client. Each request runs a vxs command, and the response is its `--json` output, one
+// object per line. vxs-json(5) documents the fields.
 import { useEffect, useLayoutEffect, useState } from './preact.js';
-import { withZone } from './time.js';
+import { withTimeZone } from './time.js';
 
-/// The address that `vxs web` prints ends in #host=xen1&token=…. That is kept for this tab alone.
-/// False: this address does not.
-export function takeToken() {
-  const said = new URLSearchParams(location.hash.slice(1));
-  if (!said.has('token')) return false;
-  sessionStorage.setItem('token', said.get('token'));
-  sessionStorage.setItem('host', said.get('host') ?? '');
-  sessionStorage.setItem('copy', said.get('copy') ?? '');
+/// Moves the parameters of the URL that `vxs web` prints (#host=xen1&token=…) into session storage,
+/// which is private to this tab. Returns false if the URL has no token.
+export function storeTokenFromUrl() {
+  const params = new URLSearchParams(location.hash.slice(1));
+  if (!params.has('token')) return false;
+  sessionStorage.setItem('token', params.get('token'));
+  sessionStorage.setItem('host', params.get('host') ?? '');
+  sessionStorage.setItem('copy', params.get('copy') ?? '');
   history.replaceState(null, '', '#/');
   return true;
 }
 export const hostName = () => sessionStorage.getItem('host') ?? '';
-/// The history is not that of the server's own daemon.
-export const isCopy = () => Boolean(sessionStorage.getItem('copy'));
+/// Returns true if the history comes from --repository rather than from the host's own daemon.
+export const isExternalRepository = () => Boolean(sessionStorage.getItem('copy'));
 
-/// Guests choose names and values. Whatever would not be seen, or would turn the text around it, is
-/// written as vxs writes it: \n, \x1b, \u202e.
-const unseen = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
+/// Guests control names and values. Invisible characters and bidirectional controls are escaped as
+/// in vxs: \n, \x1b, \u202e.
+const invisibleCharacters = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g;
 const escapes = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' };
-function visible(text) {
-  return text.replace(unseen, (c) => {
+function escapeInvisible(text) {
+  return text.replace(invisibleCharacters, (c) => {
     const code = c.charCodeAt(0).toString(16);
     return escapes[c] ?? (code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`);
   });
 }
-/// Bytes that are no text come as NAME_base64.
-function addBytes(row) {
+/// Replaces each field NAME with the escaped bytes of NAME_base64, which vxs adds for binary data.
+function decodeBase64Fields(row) {
   for (const [key, value] of Object.entries(row)) {
     if (!key.endsWith('_base64')) continue;
     const bytes = atob(value).replace(/[\x80-\xff]/g, (c) => `\\x${c.charCodeAt(0).toString(16)}`);
-    row[key.slice(0, -'_base64'.length)] = visible(bytes);
+    row[key.slice(0, -'_base64'.length)] = escapeInvisible(bytes);
   }
   return row;
 }
-const parse = (line) =>
+const parseRow = (line) =>
   JSON.parse(line, (_, value) => {
-    if (typeof value === 'string') return visible(value);
-    return value !== null && typeof value === 'object' && !Array.isArray(value) ? addBytes(value) : value;
+    if (typeof value === 'string') return escapeInvisible(value);
+    return value !== null && typeof value === 'object' && !Array.isArray(value) ? decodeBase64Fields(value) : value;
   });
 
-export class Refused extends Error {
+export class ApiError extends Error {
   constructor(text, status) {
     super(text);
     this.status = status;
   }
 }
 
-function addressOf(command, fields) {
+function apiUrl(command, fields) {
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries(fields)) {
-    for (const each of [value].flat()) {
-      if (each === undefined || each === null || each === '' || each === false) continue;
-      query.append(name, ['since', 'until', 'moment'].includes(name) ? withZone(each) : each);
+    for (const item of [value].flat()) {
+      if (item === undefined || item === null || item === '' || item === false) continue;
+      query.append(name, ['since', 'until', 'moment'].includes(name) ? withTimeZone(item) : item);
     }
   }
   return `/api/${command}?${query}`;
 }
 
-/// The rows of an answer, as they come. `signal` ends it. Throws Refused with what vxs says, or what the
-/// browser throws if the server is not there.
-export async function* ask(command, fields = {}, signal = undefined) {
-  const response = await fetch(addressOf(command, fields), {
+/// Runs a command and yields its rows as they arrive. `signal` cancels the request. Throws ApiError
+/// if vxs or the server reports an error, or the browser's own exception if the server is
+/// unreachable.
+export async function* streamRows(command, fields = {}, signal = undefined) {
+  const response = await fetch(apiUrl(command, fields), {
     headers: { Authorization: `Bearer ${sessionStorage.getItem('token') ?? ''}` },
     signal,
   });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = '';
+  let partialLine = '';
   for (;;) {
     const { done, value } = await reader.read();
     if (done) return;
-    const lines = (rest + value).split('\n');
-    rest = lines.pop();
+    const lines = (partialLine + value).split('\n');
+    partialLine = lines.pop();
     for (const line of lines) {
-      if (line === '') continue; // says only that the server is there
-      const row = parse(line);
-      if (row.error !== undefined) throw new Refused(row.error, response.status);
+      if (line === '') continue; // Keep-alive.
+      const row = parseRow(line);
+      if (row.error !== undefined) throw new ApiError(row.error, response.status);
       yield row;
     }
   }
 }
 
-/// What asks again when something changed: a function for each answer that is on the page.
-const current = new Set();
+/// The refresh function of every mounted query. They all run again when the history changes.
+const activeQueries = new Set();
 let isStale = false;
-let isAsking = false;
+let isRefreshing = false;
 let timer = 0;
-let next = 0;
-async function askAgain() {
+let nextRefreshTime = 0;
+async function refreshQueries() {
   timer = 0;
-  isAsking = true;
+  isRefreshing = true;
   isStale = false;
-  const begin = performance.now();
-  await Promise.all([...current].map((run) => run()));
+  const start = performance.now();
+  await Promise.all([...activeQueries].map((run) => run()));
   const end = performance.now();
-  // However much happens, answers take a tenth of the server's time at most.
-  next = end + Math.max(150, 9 * (end - begin));
-  isAsking = false;
-  if (isStale) tell();
+  // Pause nine times as long as the refresh took, so that refreshing uses at most 10% of the
+  // server's time.
+  nextRefreshTime = end + Math.max(150, 9 * (end - start));
+  isRefreshing = false;
+  if (isStale) scheduleRefresh();
 }
-function tell() {
+function scheduleRefresh() {
   isStale = true;
-  if (timer === 0 && !isAsking) timer = setTimeout(askAgain, Math.max(0, next - performance.now()));
+  if (timer === 0 && !isRefreshing) timer = setTimeout(refreshQueries, Math.max(0, nextRefreshTime - performance.now()));
 }
 
-/// Follows the history while the page is seen, and calls `show` with 'live', 'lost' or 'refused'.
-export function follow(show) {
-  let stream = new AbortController();
+/// Refreshes the queries whenever the history changes, as long as the page is visible. Calls
+/// `onStatus` with 'live', 'disconnected' or 'unauthorised'.
+export function followHistory(onStatus) {
+  let controller = new AbortController();
   async function listen(signal) {
-    for (let wait = 1000; !signal.aborted; wait = Math.min(2 * wait, 15_000)) {
+    for (let retryDelay = 1000; !signal.aborted; retryDelay = Math.min(2 * retryDelay, 15_000)) {
       try {
-        for await (const row of ask('log', { follow: 1, limit: 1 }, signal)) {
-          if (row.note === undefined) show('live');
-          wait = 1000;
-          tell();
+        for await (const row of streamRows('log', { follow: 1, limit: 1 }, signal)) {
+          if (row.note === undefined) onStatus('live');
+          retryDelay = 1000;
+          scheduleRefresh();
         }
       } catch (error) {
         if (signal.aborted) return;
-        show(error.status === 401 ? 'refused' : 'lost');
+        onStatus(error.status === 401 ? 'unauthorised' : 'disconnected');
         if (error.status === 401) return;
       }
-      await new Promise((resolve) => setTimeout(resolve, wait));
+      await new Promise((resolve) => setTimeout(resolve, retryDelay));
     }
   }
-  const begin = () => {
-    stream.abort();
-    stream = new AbortController();
-    if (!document.hidden) listen(stream.signal);
+  const restart = () => {
+    controller.abort();
+    controller = new AbortController();
+    if (!document.hidden) listen(controller.signal);
   };
-  document.addEventListener('visibilitychange', begin);
-  begin();
+  document.addEventListener('visibilitychange', restart);
+  restart();
 }
 
-let notePicture;
-const firstPicture = new Promise((resolve) => (notePicture = resolve));
-setTimeout(notePicture, 2000);
+let resolveFirstPaint;
+const firstPaint = new Promise((resolve) => (resolveFirstPaint = resolve));
+setTimeout(resolveFirstPaint, 2000);
 /// The timer runs after the browser has painted the next frame.
-const noteAnswer = () => requestAnimationFrame(() => setTimeout(notePicture));
-/// False until the view has drawn its first answer, for two seconds at most. The first picture is there
-/// sooner if nothing else is asked meanwhile.
-export function useIsDrawn() {
-  const [isDrawn, setDrawn] = useState(false);
-  useEffect(() => void firstPicture.then(() => setDrawn(true)), []);
-  return isDrawn;
+const signalFirstPaint = () => requestAnimationFrame(() => setTimeout(resolveFirstPaint));
+/// Returns true once the first query result has been painted, or after two seconds. Secondary
+/// queries wait for this so that they do not delay the first paint.
+export function useHasPainted() {
+  const [hasPainted, setHasPainted] = useState(false);
+  useEffect(() => void firstPaint.then(() => setHasPainted(true)), []);
+  return hasPainted;
 }
 
-const nothing = { rows: [], isComplete: false, error: null, note: null };
+const emptyResult = { rows: [], isComplete: false, error: null, note: null };
 
-/// The answer to a question as a component shows it: {rows, isComplete, error, note}. It stays while the same
-/// question is asked again, or for more rows. `command` null: nothing is asked. `isFixed`: what comes later
-/// changes nothing.
-export function useAnswer(command, fields = {}, isFixed = false) {
-  const question = command === null ? null : addressOf(command, fields);
-  const subject = question && addressOf(command, { ...fields, limit: '' });
-  const [answer, setAnswer] = useState({ ...nothing, subject });
-  // Not useEffect, so that the server works while the browser draws.
+/// Runs a query and returns {rows, isComplete, error, note}. The previous rows remain visible
+/// during a refresh and when only `limit` changes. No request is made if `command` is null. Set
+/// `isImmutable` if later changes cannot affect the result, to disable refreshing.
+export function useQuery(command, fields = {}, isImmutable = false) {
+  const url = command === null ? null : apiUrl(command, fields);
+  const queryKey = url && apiUrl(command, { ...fields, limit: '' });
+  const [result, setResult] = useState({ ...emptyResult, queryKey });
+  // Unlike useEffect, this sends the request before the browser paints, so the two overlap.
   useLayoutEffect(() => {
     if (command === null) return undefined;
-    const stop = new AbortController();
+    const controller = new AbortController();
     let isFirst = true;
     async function run() {
       const rows = [];
       let note = null;
       let error = null;
-      let shown = performance.now();
+      let lastUpdate = performance.now();
       try {
-        for await (const row of ask(command, fields, stop.signal)) {
+        for await (const row of streamRows(command, fields, controller.signal)) {
           if (row.note === undefined) rows.push(row);
           else note = row.note;
-          // A long answer is shown while it comes, the first time.
-          if (isFirst && performance.now() - shown > 100) {
-            const part = { ...nothing, subject, rows: [...rows] };
-            setAnswer((old) => (old.subject === subject && old.isComplete ? old : part));
-            shown = performance.now();
+          // On the first load, show partial results of a slow query every 100 ms.
+          if (isFirst && performance.now() - lastUpdate > 100) {
+            const partial = { ...emptyResult, queryKey, rows: [...rows] };
+            setResult((old) => (old.queryKey === queryKey && old.isComplete ? old : partial));
+            lastUpdate = performance.now();
           }
         }
       } catch (caught) {
-        if (stop.signal.aborted) return;
-        error = caught instanceof Refused ? caught : new Refused('Cannot reach the server. Check that vxs web is running.', 0);
-        if (error.status === 0 && !isFirst) return; // what is shown was true, and the frame says the rest
+        if (controller.signal.aborted) return;
+        error = caught instanceof ApiError ? caught : new ApiError('Cannot reach the server. Check that vxs web is running.', 0);
+        if (error.status === 0 && !isFirst) return; // Keep the old rows; the header reports the outage.
       }
       isFirst = false;
-      if (!stop.signal.aborted) setAnswer({ subject, question, rows, note, error, isComplete: true });
-      noteAnswer();
+      if (!controller.signal.aborted) setResult({ queryKey, url, rows, note, error, isComplete: true });
+      signalFirstPaint();
     }
     run();
-    if (!isFixed) current.add(run);
+    if (!isImmutable) activeQueries.add(run);
     return () => {
-      stop.abort();
-      current.delete(run);
+      controller.abort();
+      activeQueries.delete(run);
     };
-  }, [question, isFixed]);
-  if (answer.subject !== subject) return nothing;
-  return answer.question === question ? answer : { ...answer, isComplete: false };
+  }, [url, isImmutable]);
+  if (result.queryKey !== queryKey) return emptyResult;
+  return result.url === url ? result : { ...result, isComplete: false };
 }

@@ -1,21 +1,23 @@
-// Transactions that failed, each drawn with both branches: what it did, and what others did meanwhile.
-import { Said } from './changes.js';
-import { useAnswer } from './client.js';
+// The Conflicts view. Draws each failed transaction as two branches: its own requests, and the
+// concurrent changes.
+import { Placeholder } from './changes.js';
+import { useQuery } from './client.js';
 import { html } from './preact.js';
-import { to } from './route.js';
-import { clock, date } from './time.js';
+import { routeUrl } from './route.js';
+import { formatDate, formatTime } from './time.js';
 
 const rowHeight = 30;
 const mainX = 12;
 const branchX = 36;
 
-const textOf = (row) => `${row.author ?? ''} ${row.description}`.trim();
+const describeChange = (row) => `${row.author ?? ''} ${row.description}`.trim();
 
-/// From top to bottom: the moment at which it began, what it did, what others did, and its end.
-function stepsOf(conflict, changes, others, cause) {
+/// Returns the rows of the graph from top to bottom: the start of the transaction, its requests,
+/// the concurrent changes and the failure.
+function buildSteps(conflict, changes, others, cause) {
   const { request, path, seq } = conflict.conflicts_with;
   const isListed = others.some((row) => row.seq === seq);
-  const meanwhile = [...(isListed || !cause ? [] : [cause]), ...[...others].reverse()];
+  const concurrent = [...(isListed || !cause ? [] : [cause]), ...[...others].reverse()];
   return [
     { at: mainX, text: `${conflict.author} starts the transaction`, seq: conflict.base_seq, isFork: true },
     { at: branchX, text: `${request} ${path}` },
@@ -23,7 +25,7 @@ function stepsOf(conflict, changes, others, cause) {
       at: branchX,
       text: `${change.op} ${change.path}${change.new_value ? ` = ${change.new_value}` : ''}`,
     })),
-    ...meanwhile.map((row) => ({ at: mainX, text: textOf(row), seq: row.seq, isCause: row.seq === seq })),
+    ...concurrent.map((row) => ({ at: mainX, text: describeChange(row), seq: row.seq, isCause: row.seq === seq })),
     { at: branchX, text: `EAGAIN: the result of ${request} ${path} has changed`, isEnd: true },
   ];
 }
@@ -43,16 +45,16 @@ function Graph({ steps }) {
 
 function Branches({ conflict }) {
   const { seq } = conflict.conflicts_with;
-  const shown = useAnswer('show', { commit: conflict.commit }, true);
-  const others = useAnswer('log', { since: conflict.base_seq, until: conflict.seq, limit: 8 }, true);
-  const cause = useAnswer(seq === null ? null : 'show', { commit: seq }, true);
-  if (!shown.isComplete || !others.isComplete) return html`<${Said} isComplete=${false} />`;
-  const steps = stepsOf(conflict, (shown.rows[0]?.changes ?? []).slice(0, 12), others.rows, cause.rows[0]);
+  const details = useQuery('show', { commit: conflict.commit }, true);
+  const others = useQuery('log', { since: conflict.base_seq, until: conflict.seq, limit: 8 }, true);
+  const cause = useQuery(seq === null ? null : 'show', { commit: seq }, true);
+  if (!details.isComplete || !others.isComplete) return html`<${Placeholder} isComplete=${false} />`;
+  const steps = buildSteps(conflict, (details.rows[0]?.changes ?? []).slice(0, 12), others.rows, cause.rows[0]);
   return html`<div class="branches">
     <${Graph} steps=${steps} />
     <ol>
       ${steps.map((step) => html`<li class=${step.isCause || step.isEnd ? 'bad' : ''} title=${step.text}>
-        ${step.seq ? html`<a href=${to('conflicts', { conflict: conflict.seq, change: step.seq })}>${step.text}</a>` : step.text}
+        ${step.seq ? html`<a href=${routeUrl('conflicts', { conflict: conflict.seq, change: step.seq })}>${step.text}</a>` : step.text}
       </li>`)}
     </ol>
   </div>`;
@@ -61,18 +63,18 @@ function Branches({ conflict }) {
 export function Conflicts({ route, conflicts: { rows, error, isComplete } }) {
   const open = route.fields.conflict;
   return html`<div class="view conflicts">
-    ${rows.length === 0 && html`<${Said} error=${error} isComplete=${isComplete} nothing="No transaction conflicts in the history." />`}
+    ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No transaction conflicts in the history." />`}
     ${rows.map((row) => {
       const isOpen = open === String(row.seq) || (open === undefined && row === rows[0]);
       return html`<section key=${row.commit} class=${isOpen ? 'open' : ''}>
-        <a data-row href=${to('conflicts', { conflict: isOpen ? 0 : row.seq })} aria-expanded=${isOpen}>
-          <time>${date(Date.parse(row.time))} ${clock(Date.parse(row.time))}</time>
+        <a data-row href=${routeUrl('conflicts', { conflict: isOpen ? 0 : row.seq })} aria-expanded=${isOpen}>
+          <time>${formatDate(Date.parse(row.time))} ${formatTime(Date.parse(row.time))}</time>
           <b>${row.author}</b>: transaction failed because
           ${row.conflicts_with?.path ? html` <span class="path">${row.conflicts_with.path}</span> changed` : ' of a concurrent change'}
         </a>
         ${isOpen && row.conflicts_with && html`<${Branches} conflict=${row} />`}
       </section>`;
     })}
-    ${rows.length > 0 && html`<p class="said">The history keeps the last 50 conflicts of each domain. Conflicts are not recorded while a domain is over its history quota.</p>`}
+    ${rows.length > 0 && html`<p class="placeholder">The history keeps the last 50 conflicts of each domain. Conflicts are not recorded while a domain is over its history quota.</p>`}
   </div>`;
 }

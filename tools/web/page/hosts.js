@@ -1,21 +1,21 @@
-// Which VM runs on which host, where several hosts copy their stores to etcd.
-import { Said } from './changes.js';
-import { useAnswer } from './client.js';
+// The Hosts view. Shows which VM runs on which host, for hosts that mirror their stores to etcd.
+import { Placeholder } from './changes.js';
+import { useQuery } from './client.js';
 import { html } from './preact.js';
-import { clock, date } from './time.js';
+import { formatDate, formatTime } from './time.js';
 
-const moment = (text) => (text ? `${date(Date.parse(text))} ${clock(Date.parse(text), false)}` : '');
+const formatTimestamp = (text) => (text ? `${formatDate(Date.parse(text))} ${formatTime(Date.parse(text), false)}` : '');
 
 export function Hosts() {
-  const { rows, error, isComplete } = useAnswer('fleet');
+  const { rows, error, isComplete } = useQuery('fleet');
   return html`<div class="view hosts">
-    ${(error || rows.length === 0) && html`<${Said} error=${error} isComplete=${isComplete} nothing="No host has reported any VMs." />`}
+    ${(error || rows.length === 0) && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No host has reported any VMs." />`}
     ${rows.length > 0 && html`<table>
       <thead><tr><th>VM</th><th>Host</th><th>Domain</th><th>Started</th><th>UUID</th></tr></thead>
       <tbody>${rows.map((row) => html`<tr key=${row.host + row.uuid} class=${row.duplicate_hosts.length > 0 ? 'bad' : ''}>
         <td><b data-row tabindex="0">${row.vm}</b>${row.duplicate_hosts.length > 0 && html` <small>▲ also running on ${row.duplicate_hosts.join(' and ')}</small>`}</td>
         <td>${row.host}${!row.host_reachable && html` <small>unreachable</small>`}</td>
-        <td>dom${row.domid}</td><td>${moment(row.start_time)}</td><td><small>${row.uuid}</small></td>
+        <td>dom${row.domid}</td><td>${formatTimestamp(row.start_time)}</td><td><small>${row.uuid}</small></td>
       </tr>`)}</tbody>
     </table>`}
   </div>`;

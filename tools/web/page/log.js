@@ -1,10 +1,10 @@
-// Who changed what, with what `vxs log` can be asked for.
-import { Changes, Said } from './changes.js';
-import { useAnswer } from './client.js';
+// The Log view: a list of changes with the filters of `vxs log`.
+import { ChangeList, Placeholder } from './changes.js';
+import { useQuery } from './client.js';
 import { html, useState } from './preact.js';
-import { go } from './route.js';
+import { navigate } from './route.js';
 
-const wanted = [
+const filterFields = [
   ['path', 'Path or pattern', '/tool/**'],
   ['vm', 'VM', 'web1'],
   ['by', 'Author', 'xl, 812 or web1'],
@@ -17,11 +17,11 @@ const operations = ['', 'create', 'write', 'rm', 'perms', 'introduced', 'shutdow
 function Filters({ fields }) {
   const submit = (event) => {
     event.preventDefault();
-    const said = Object.fromEntries(new FormData(event.target));
-    go('log', Object.fromEntries(Object.entries(said).map(([name, text]) => [name, text.trim()])));
+    const values = Object.fromEntries(new FormData(event.target));
+    navigate('log', Object.fromEntries(Object.entries(values).map(([name, text]) => [name, text.trim()])));
   };
   return html`<form class="filters" onSubmit=${submit}>
-    ${wanted.map(([name, label, example]) => html`<label key=${name}>${label}
+    ${filterFields.map(([name, label, example]) => html`<label key=${name}>${label}
       <input name=${name} defaultValue=${fields[name] ?? ''} placeholder=${example} spellcheck=${false} autocomplete="off" /></label>`)}
     <label>Operation <select name="op" value=${fields.op ?? ''} onChange=${(event) => event.target.form.requestSubmit()}>
       ${operations.map((op) => html`<option value=${op}>${op || 'any'}</option>`)}
@@ -34,11 +34,11 @@ function Filters({ fields }) {
 export function Log({ route }) {
   const [limit, setLimit] = useState(200);
   const { change, ...fields } = route.fields;
-  const { rows, error, isComplete } = useAnswer('log', { ...fields, limit });
+  const { rows, error, isComplete } = useQuery('log', { ...fields, limit });
   return html`<div class="view log">
     <${Filters} key=${JSON.stringify(fields)} fields=${fields} />
-    ${rows.length === 0 && html`<${Said} error=${error} isComplete=${isComplete} nothing="No changes match these filters." />`}
-    <${Changes} rows=${rows} route=${route} />
+    ${rows.length === 0 && html`<${Placeholder} error=${error} isComplete=${isComplete} emptyText="No changes match these filters." />`}
+    <${ChangeList} rows=${rows} route=${route} />
     ${isComplete && rows.length === limit && html`<button class="more" onClick=${() => setLimit(3 * limit)}>Load older changes</button>`}
   </div>`;
 }

@@ -1,5 +1,5 @@
-/*! preact/standalone.module.js of the npm package htm 3.1.1, as it is: Preact, and htm (Apache-2.0, see
-LICENSE of vxenstored). Preact:
+/*! Unmodified copy of preact/standalone.module.js from the npm package htm 3.1.1. It bundles htm
+(Apache-2.0, see vxenstored's LICENSE) and Preact, which has the following licence:
 
 The MIT License (MIT)
 

@@ -1,29 +1,29 @@
-// What the page shows is in its address, #/VIEW?FIELDS, so that it can be sent to somebody, and so that the
-// browser's "back" works.
+// Routing. The view and its parameters are stored in the URL as #/VIEW?FIELDS, so that links can be
+// shared and the browser's Back button works.
 import { useEffect, useState } from './preact.js';
 
-const parse = () => {
+const parseRoute = () => {
   const [view, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
   return { view: view || 'timeline', fields: Object.fromEntries(new URLSearchParams(query)) };
 };
 
-/// The address of a view. Fields that are empty are left out.
-export function to(view, fields = {}) {
-  const filled = Object.entries(fields).filter(([, value]) => value !== undefined && value !== null && value !== '');
-  const query = new URLSearchParams(filled).toString();
+/// Returns the URL of a view. Empty fields are omitted.
+export function routeUrl(view, fields = {}) {
+  const nonEmpty = Object.entries(fields).filter(([, value]) => value !== undefined && value !== null && value !== '');
+  const query = new URLSearchParams(nonEmpty).toString();
   return `#/${view}${query === '' ? '' : `?${query}`}`;
 }
-export const go = (view, fields) => {
-  location.hash = to(view, fields);
+export const navigate = (view, fields) => {
+  location.hash = routeUrl(view, fields);
 };
 
-/// {view, fields} of the address, now and whenever it changes.
+/// Returns the current {view, fields}, and re-renders the component when the URL changes.
 export function useRoute() {
-  const [route, setRoute] = useState(parse);
+  const [route, setRoute] = useState(parseRoute);
   useEffect(() => {
-    const read = () => setRoute(parse());
-    addEventListener('hashchange', read);
-    return () => removeEventListener('hashchange', read);
+    const update = () => setRoute(parseRoute());
+    addEventListener('hashchange', update);
+    return () => removeEventListener('hashchange', update);
   }, []);
   return route;
 }

@@ -1,26 +1,26 @@
-// Times and durations as vxs prints them, in the browser's zone.
-const two = (number) => String(number).padStart(2, '0');
+// Formats times and durations as vxs does, but in the browser's time zone.
+const pad2 = (number) => String(number).padStart(2, '0');
 
-/// "22:35:14.328"; `ms`: since 1970.
-export function clock(ms, hasMilliseconds = true) {
+/// Formats milliseconds since 1970 as "22:35:14.328".
+export function formatTime(ms, hasMilliseconds = true) {
   const time = new Date(ms);
-  const text = `${two(time.getHours())}:${two(time.getMinutes())}:${two(time.getSeconds())}`;
+  const text = `${pad2(time.getHours())}:${pad2(time.getMinutes())}:${pad2(time.getSeconds())}`;
   return hasMilliseconds ? `${text}.${String(time.getMilliseconds()).padStart(3, '0')}` : text;
 }
-/// "2026-12-20"
-export function date(ms) {
+/// Formats milliseconds since 1970 as "2026-12-20".
+export function formatDate(ms) {
   const time = new Date(ms);
-  return `${time.getFullYear()}-${two(time.getMonth() + 1)}-${two(time.getDate())}`;
+  return `${time.getFullYear()}-${pad2(time.getMonth() + 1)}-${pad2(time.getDate())}`;
 }
-/// A typed time with the browser's zone, in which the page shows all times; the host may be in another one.
-/// Any other moment stays as it is.
-export function withZone(moment) {
-  const [isTime, day = date(Date.now()), hour = '0', rest = ':00'] =
-    /^(\d{4}-\d\d-\d\d)?[T ]?(?:(\d\d?)(:\d\d(?::\d\d(?:\.\d+)?)?))?$/.exec(moment) ?? [];
-  const local = `${day}T${two(hour)}${rest}`;
-  const east = -new Date(local).getTimezoneOffset();
-  if (!isTime || Number.isNaN(east)) return moment;
-  return `${local}${east < 0 ? '-' : '+'}${two(Math.floor(Math.abs(east) / 60))}${two(Math.abs(east) % 60)}`;
+/// Appends the browser's UTC offset to a time that the user entered. The UI displays all times in
+/// that zone, but the host may be in another. Other revisions are returned unchanged.
+export function withTimeZone(revision) {
+  const [isTime, day = formatDate(Date.now()), hour = '0', rest = ':00'] =
+    /^(\d{4}-\d\d-\d\d)?[T ]?(?:(\d\d?)(:\d\d(?::\d\d(?:\.\d+)?)?))?$/.exec(revision) ?? [];
+  const local = `${day}T${pad2(hour)}${rest}`;
+  const offsetMinutes = -new Date(local).getTimezoneOffset();
+  if (!isTime || Number.isNaN(offsetMinutes)) return revision;
+  return `${local}${offsetMinutes < 0 ? '-' : '+'}${pad2(Math.floor(Math.abs(offsetMinutes) / 60))}${pad2(Math.abs(offsetMinutes) % 60)}`;
 }
 
 const units = [
@@ -32,9 +32,9 @@ const units = [
   [3_600_000, 48, (h) => `${Math.floor(h)} h`],
   [86_400_000, Infinity, (d) => `${Math.floor(d)} d`],
 ];
-/// "777 ms", "4.4 s", "35 min", "12 d"
-export function duration(ms) {
-  const [unit, , text] = units.find(([size, most]) => ms < size * most);
+/// Formats a duration as "777 ms", "4.4 s", "35 min" or "12 d".
+export function formatDuration(ms) {
+  const [unit, , text] = units.find(([size, limit]) => ms < size * limit);
   return text(ms / unit);
 }
 
@@ -45,13 +45,13 @@ const steps = [
   ...[1, 2, 3, 6, 12].map((h) => h * 3_600_000),
   ...[1, 2, 7, 14, 30, 90, 365].map((d) => d * 86_400_000),
 ];
-/// Round times between `from` and `to`, at most `count` of them, as {at, text}.
+/// Returns about `count` or fewer axis ticks at round times between `from` and `to`, as {at, text}.
 export function ticks(from, to, count) {
-  const step = steps.find((each) => (to - from) / each <= count) ?? steps.at(-1);
-  const zone = new Date(from).getTimezoneOffset() * 60_000;
+  const step = steps.find((candidate) => (to - from) / candidate <= count) ?? steps.at(-1);
+  const zoneOffset = new Date(from).getTimezoneOffset() * 60_000;
   const list = [];
-  for (let at = Math.ceil((from - zone) / step) * step + zone; at <= to; at += step) {
-    const text = step >= 86_400_000 ? date(at) : clock(at, step < 1000);
+  for (let at = Math.ceil((from - zoneOffset) / step) * step + zoneOffset; at <= to; at += step) {
+    const text = step >= 86_400_000 ? formatDate(at) : formatTime(at, step < 1000);
     list.push({ at, text: step % 60_000 === 0 && step < 86_400_000 ? text.slice(0, 5) : text });
   }
   return list;

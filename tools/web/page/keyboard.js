@@ -1,8 +1,8 @@
-// The page without a mouse. Lines of lists are links with data-row: arrows, j and k go from one to the next,
-// Enter opens one, Esc closes what is beside it.
+// Keyboard navigation. List rows are links with a data-row attribute. The arrow keys, j and k move
+// the focus between rows, Enter opens a row, and Esc closes the side panel.
 import { useEffect } from './preact.js';
 
-export const help = [
+export const shortcuts = [
   ['/', 'Search'],
   ['1 … 6', 'Switch view: Timeline, Log, Tree, Conflicts, Writers, Hosts'],
   ['↓ ↑ or j k', 'Next or previous row'],
@@ -13,20 +13,21 @@ export const help = [
   ['?', 'Show keyboard shortcuts'],
 ];
 
-function step(by) {
+function moveFocus(delta) {
   const rows = [...document.querySelectorAll('.view [data-row]')];
-  const at = rows.indexOf(document.activeElement);
+  const focused = rows.indexOf(document.activeElement);
   const open = rows.findIndex((row) => row.closest('.open'));
-  const next = at >= 0 ? at + by : open >= 0 ? open + by : by > 0 ? 0 : rows.length - 1;
+  const next = focused >= 0 ? focused + delta : open >= 0 ? open + delta : delta > 0 ? 0 : rows.length - 1;
   const row = rows[Math.min(Math.max(next, 0), rows.length - 1)];
   row?.focus({ preventScroll: true });
   row?.scrollIntoView({ block: 'nearest' });
 }
 
-/// `toggleHelp` opens or closes the list above.
-export function useKeys(toggleHelp) {
+/// Installs the global shortcuts. `toggleHelp(true)` must toggle the help dialog and
+/// `toggleHelp(false)` must close it; both return whether it was open.
+export function useKeyboardShortcuts(toggleHelp) {
   useEffect(() => {
-    const press = (event) => {
+    const onKeyDown = (event) => {
       if (event.ctrlKey || event.metaKey || event.altKey) return;
       if (event.key === 'Escape') {
         document.activeElement.blur();
@@ -37,10 +38,10 @@ export function useKeys(toggleHelp) {
       const actions = {
         '/': () => document.querySelector('#search').focus(),
         '?': () => toggleHelp(true),
-        ArrowDown: () => step(1),
-        ArrowUp: () => step(-1),
-        j: () => step(1),
-        k: () => step(-1),
+        ArrowDown: () => moveFocus(1),
+        ArrowUp: () => moveFocus(-1),
+        j: () => moveFocus(1),
+        k: () => moveFocus(-1),
       };
       const view = /^[1-9]$/.test(event.key) && document.querySelectorAll('#views a')[event.key - 1];
       const action = view ? () => view.click() : actions[event.key];
@@ -48,7 +49,7 @@ export function useKeys(toggleHelp) {
       event.preventDefault();
       action();
     };
-    addEventListener('keydown', press);
-    return () => removeEventListener('keydown', press);
+    addEventListener('keydown', onKeyDown);
+    return () => removeEventListener('keydown', onKeyDown);
   }, []);
 }
