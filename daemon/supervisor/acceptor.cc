@@ -20,8 +20,9 @@ constexpr std::chrono::milliseconds kFirstPause{10};
 constexpr std::chrono::milliseconds kLastPause{1000};
 constexpr int kAcceptsPerPass = 64;
 
-/// No supervisor of this boot can have given out this number, since none accepts a million
-/// connections per second. A daemon that meets a name again may take it for the same connection.
+/// Returns the first client number. No earlier supervisor can have used it since boot, because a
+/// supervisor accepts fewer than a million connections per second. Names must be unique because a
+/// daemon may treat two descriptors with the same name as the same connection.
 std::uint64_t microseconds_since_boot() {
   timespec now{};
   ::clock_gettime(CLOCK_BOOTTIME, &now);
@@ -61,7 +62,7 @@ void Acceptor::accept(int listener, Channel& daemon) {
 }
 
 void Acceptor::rest(const char* why) {
-  // Limited, because clients that come and go would write a line each time.
+  // Rate-limited, because short-lived clients could otherwise trigger one line each.
   const auto text = fmt::format("supervisor: no clients are accepted for now: {}", why);
   if (const auto line = limiter_.line(0, Clock::now(), text)) spdlog::warn("{}", *line);
   pause_ = std::clamp(2 * pause_, kFirstPause, kLastPause);

@@ -1,4 +1,4 @@
-// Accepts clients for the daemon, also while there is none.
+// Accepts client connections on behalf of the daemon, even while no daemon is running.
 #pragma once
 
 #include <chrono>
@@ -13,32 +13,35 @@
 
 namespace vxs::supervisor {
 
-/// One thread.
+/// Not thread-safe.
 class Acceptor {
  public:
   using Clock = std::chrono::steady_clock;
 
-  /// `kept` gets all clients and outlives this object. It holds `most` descriptors at most.
+  /// Accepted connections are added to `kept`, which must outlive this object. Accepting pauses
+  /// while `kept` holds `max_descriptors` or more descriptors.
   Acceptor(KeptDescriptors& kept, std::size_t most);
 
-  /// This client was accepted by another program: its name is not given out again.
+  /// Prevents reuse of the name of a connection that another program accepted.
   void note_client(std::string_view name) noexcept;
-  /// Accepts those that wait at `listener`, and tells `daemon`.
+  /// Accepts a batch of pending connections from `listener` and queues an ACCEPTED message on
+  /// `daemon` for each.
   void accept(int listener, Channel& daemon);
-  /// The daemon has room for so many descriptors; 0: for any number.
+  /// Sets the number of descriptors that the daemon can handle. 0 means that the daemon imposes no
+  /// limit.
   void set_room(std::size_t room) noexcept;
-  /// While `held`, no client is accepted.
+  /// Suspends or resumes accepting, for a hot swap.
   void hold(bool held) noexcept { held_ = held; }
   [[nodiscard]] bool is_held() const noexcept { return held_; }
 
-  /// False while it is held, or rests after a failure.
+  /// Returns false while accepting is suspended by hold() or is backing off after a failure.
   [[nodiscard]] bool is_active() const noexcept { return !held_ && !again_at_; }
-  /// When the rest ends.
+  /// Returns the end of the current backoff period, if any.
   [[nodiscard]] std::optional<Clock::time_point> again_at() const noexcept { return again_at_; }
   void check_time(Clock::time_point now) {
     if (again_at_ && now >= *again_at_) again_at_.reset();
   }
-  /// A descriptor was released: there may be room.
+  /// Ends the backoff period early. Call this when a descriptor has been released.
   void try_again() noexcept { again_at_.reset(); }
 
  private:
@@ -47,7 +50,7 @@ class Acceptor {
   KeptDescriptors& kept_;
   const std::size_t most_;
   std::size_t room_;
-  std::uint64_t next_client_;  ///< no other connection since the boot has had this number
+  std::uint64_t next_client_;  ///< Unique among all connections since boot.
   bool held_ = false;
   std::optional<Clock::time_point> again_at_;
   std::chrono::milliseconds pause_{0};

@@ -21,10 +21,10 @@ struct Head {
 };
 static_assert(sizeof(Head) == 24, "the packet's layout");
 
-/// Room for what later versions may put behind the name.
+/// Leaves space for data that later protocol versions may append after the name.
 constexpr std::size_t kPacketMax = 4096;
 
-/// 0, or an errno.
+/// Returns 0 on success, or an errno value.
 int send_packet(int socket, const Message& message, int fd) {
   Head head;
   head.type = static_cast<std::uint16_t>(message.type);
@@ -53,7 +53,8 @@ int send_packet(int socket, const Message& message, int fd) {
   }
 }
 
-/// The first descriptor that came; others, which no version sends, are closed.
+/// Returns the first descriptor attached to `packet` and closes any others. No protocol version
+/// sends more than one.
 process::Descriptor take_descriptor(msghdr& packet) {
   process::Descriptor taken;
   for (cmsghdr* part = CMSG_FIRSTHDR(&packet); part != nullptr; part = CMSG_NXTHDR(&packet, part)) {
@@ -69,7 +70,8 @@ process::Descriptor take_descriptor(msghdr& packet) {
   return taken;
 }
 
-/// The socket has no room just now; or too many descriptors are on their way (unprivileged only).
+/// Returns true if the send should be retried later, because buffer space is exhausted or too many
+/// descriptors are in flight. The second limit applies only to unprivileged processes.
 bool is_full(int error) {
   return error == EAGAIN || error == EWOULDBLOCK || error == ENOBUFS || error == ENOMEM ||
          error == ETOOMANYREFS;
@@ -132,8 +134,8 @@ Channel::Received Channel::receive(Message& message) {
     packet.msg_control = control.data();
     packet.msg_controllen = control.size();
     got = ::recvmsg(socket_.get(), &packet, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
-    // ECONNRESET comes once, before what is still queued, if the other end died with something
-    // unread: what it sent before that counts.
+    // If the peer exited with unread data, ECONNRESET is reported once, ahead of any queued
+    // messages. Retry so that those messages are still delivered.
   } while (got < 0 && (errno == EINTR || errno == ECONNRESET));
   if (got < 0) {
     return errno == EAGAIN || errno == EWOULDBLOCK ? Received::kNothing : Received::kClosed;

@@ -1,4 +1,4 @@
-// One end of the socket pair between supervisor and daemon.
+// One end of the socket pair that connects the supervisor and the daemon.
 #pragma once
 
 #include <deque>
@@ -11,42 +11,44 @@
 
 namespace vxs::supervisor {
 
-/// Finds the descriptor that is kept under a name; -1 if none is any more.
+/// Returns the descriptor that is kept under a name, or -1 if it has been released.
 using FindDescriptor = std::function<int(const std::string&)>;
 
-/// Sends in order and never waits: messages that the socket does not take are queued. The queue
-/// holds names, not descriptors. When a message is sent, its descriptor is looked up, and a
-/// descriptor that was released by then is not sent. One thread.
+/// Sends messages in order without blocking, and queues those that do not fit in the socket buffer.
+/// The queue stores descriptor names, which are resolved when the message is sent. A message whose
+/// descriptor has been released by then is dropped. Not thread-safe.
 class Channel {
  public:
   enum class Received : std::uint8_t {
     kMessage,
-    kNothing,  ///< no more for now
-    kStrange,  ///< a message that says nothing to this version; go on
-    kClosed,   ///< the other end is gone, and all it sent was read
+    kNothing,  ///< No message is available yet.
+    kStrange,  ///< A malformed message was skipped. The channel remains usable.
+    kClosed,   ///< The peer has closed its end, and all its messages have been read.
   };
 
-  /// Not connected.
+  /// Creates an unconnected channel.
   Channel() = default;
   /// Makes the socket non-blocking and close-on-exec.
   explicit Channel(process::Descriptor socket);
 
-  /// A connected pair, both ends close-on-exec. Errors: system calls.
+  /// Creates a connected socket pair. Both ends are non-blocking and close-on-exec.
   [[nodiscard]] static process::StartResult<std::pair<process::Descriptor, process::Descriptor>>
   make_pair();
 
   [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(socket_); }
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }
 
-  /// Queues a message behind the others. `message.fd` is not looked at. Nothing happens on a
-  /// channel that is not connected.
+  /// Appends a message to the send queue. `message.fd` is ignored. Does nothing if the channel is
+  /// not connected.
   void queue(Message message);
-  /// Sends what the socket takes. True while something is left, which wants the socket to become
-  /// writable. If the other end is gone, the queue is dropped; receive() tells.
+  /// Sends as many queued messages as possible. Returns true if some remain, in which case the
+  /// caller should wait until the socket is writable. If the peer has closed its end, the queue is
+  /// discarded and receive() reports kClosed.
   bool send_pending(const FindDescriptor& find);
   [[nodiscard]] bool has_pending() const noexcept { return !queue_.empty(); }
 
-  /// The next message. A descriptor for which there was no room arrives as none (MSG_CTRUNC).
+  /// Reads the next message. If this process has run out of descriptors (MSG_CTRUNC), the message
+  /// is returned with an empty `fd`.
   [[nodiscard]] Received receive(Message& message);
 
  private:

@@ -36,7 +36,7 @@ std::vector<std::string> environment_for(int channel) {
 
 void say(const char* text) noexcept { (void)!::write(STDERR_FILENO, text, std::strlen(text)); }
 
-/// Between fork and exec: only what a process with threads may do there.
+/// Runs between fork and exec, so it may only call async-signal-safe functions.
 [[noreturn]] void become(const Binary& binary, char** argv, char** envp, int channel) noexcept {
   VXS_CRASH_POINT("child-forked");
   struct sigaction action {};
@@ -47,7 +47,8 @@ void say(const char* text) noexcept { (void)!::write(STDERR_FILENO, text, std::s
   ::sigprocmask(SIG_SETMASK, &none, nullptr);
   (void)::fcntl(channel, F_SETFD, 0);
   ::fexecve(binary.fd(), argv, envp);
-  // A script's interpreter cannot open a descriptor that closes on exec.
+  // fexecve() fails for scripts, because the interpreter cannot reopen a close-on-exec descriptor.
+  // Fall back to the path.
   ::execve(binary.path().c_str(), argv, envp);
   const char* reason = ::strerrordesc_np(errno);
   say("vxenstored-supervise: cannot run ");
@@ -128,8 +129,9 @@ process::StartResult<Child> Child::start(const Binary& binary,
 
 process::StartResult<Child> Child::adopt(pid_t pid) {
   process::Descriptor end = process::end_of(pid);
-  const bool is_gone = !end && (errno == ESRCH || errno == ENOENT);  // by pidfd, or by /proc
-  if (is_gone) end.reset(::eventfd(1, EFD_CLOEXEC));  // readable at once
+  // ESRCH comes from the pidfd call, and ENOENT from the /proc fallback.
+  const bool is_gone = !end && (errno == ESRCH || errno == ENOENT);
+  if (is_gone) end.reset(::eventfd(1, EFD_CLOEXEC));  // Immediately readable.
   if (!end) return process::start_error("cannot watch process " + std::to_string(pid), errno);
   return Child(pid, std::move(end));
 }

@@ -1,4 +1,4 @@
-// The supervised process.
+// Starting, signalling and reaping the supervised daemon process.
 #pragma once
 
 #include <sys/types.h>
@@ -12,13 +12,13 @@
 
 namespace vxs::supervisor {
 
-/// The binary of a command, held open so that a restart runs the same program, even if a package
-/// was upgraded meanwhile.
+/// An executable that is held open, so that a restart runs the same binary even if the package has
+/// been upgraded since.
 class Binary {
  public:
-  /// `file` is looked up in PATH if it has no slash. Errors: not found.
+  /// Searches PATH if `file` contains no slash. Fails if no executable is found.
   [[nodiscard]] static process::StartResult<Binary> open(const std::string& file);
-  /// Takes a program file that is open already.
+  /// Takes ownership of an executable that is already open.
   explicit Binary(process::Descriptor fd);
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
@@ -29,52 +29,55 @@ class Binary {
   process::Descriptor fd_;
 };
 
-/// What the daemon is called in the list of processes, whatever its file: programs that collect
-/// data for support look for a Xenstore by `pidof xenstored`, and want one pid. The supervisor has
-/// the name of its own file.
+/// The daemon's process name, regardless of the name of its executable. Support tools locate the
+/// daemon with `pidof xenstored` and expect a single pid, so the supervisor runs under the name of
+/// its own executable.
 inline constexpr const char* kDaemonName = "xenstored";
 
-/// One process, by a descriptor that belongs to it, so that no other of the same pid is ever meant.
-/// Not ended with this object.
+/// A handle to a process. It refers to the process by descriptor, which makes it immune to pid
+/// reuse. Destroying the handle does not terminate the process.
 class Child {
  public:
   Child() = default;
 
-  /// Starts the binary with these arguments, the first of which becomes kDaemonName, no signal
-  /// blocked and none ignored. It inherits what this process has (limits, oom_score_adj,
-  /// environment) and `channel`, the only descriptor that is handed through; the environment names
-  /// it. A binary that cannot be run shows as exit status 127, with a line on standard error.
-  /// Errors: fork.
+  /// Starts `binary` with `arguments`, replacing argv[0] with kDaemonName. No signals are blocked
+  /// or ignored in the child. It inherits the resource limits, oom_score_adj and environment of
+  /// this process. `channel` is the only descriptor that is passed on, and kChannelVariable holds
+  /// its number.
+  ///
+  /// Fails if the process cannot be forked or monitored. If exec fails, the child prints an error
+  /// to standard error and exits with status 127.
   [[nodiscard]] static process::StartResult<Child> start(const Binary& binary,
                                                          const std::vector<std::string>& arguments,
                                                          int channel);
-  /// Takes over a process that this one did not start. A process that is gone counts as one that
-  /// has just ended. Errors: system calls.
+  /// Monitors a process that this process did not start. A process that no longer exists is treated
+  /// as having just exited. Fails if a system call fails.
   [[nodiscard]] static process::StartResult<Child> adopt(pid_t pid);
 
   [[nodiscard]] explicit operator bool() const noexcept { return static_cast<bool>(end_); }
   [[nodiscard]] pid_t pid() const noexcept { return pid_; }
-  /// Readable when the process has ended.
+  /// Returns a descriptor that becomes readable when the process exits.
   [[nodiscard]] int fd() const noexcept { return end_.get(); }
   void signal(int number) const noexcept;
 
-  /// After fd() became readable: the wait status; this object is none then. Nothing for an adopted
-  /// one: only its parent is told how it ended.
+  /// Returns the wait status and resets this handle. Call it once fd() is readable. Returns nullopt
+  /// for an adopted process, because only the parent can obtain the status.
   [[nodiscard]] std::optional<int> reap();
 
  private:
   Child(pid_t pid, process::Descriptor end) : pid_(pid), end_(std::move(end)) {}
   pid_t pid_ = -1;
-  process::Descriptor end_;  // process::end_of()
+  process::Descriptor end_;  // Obtained from process::end_of().
 };
 
-/// Gives a running child the limits (all of setrlimit) and the oom_score_adj that were changed for
-/// this process after the fork. launch-xenstore (conformance I5) and operators mean the daemon, but
-/// know only the supervisor's pid.
+/// Propagates changes to this process's resource limits and oom_score_adj to a running child.
+/// launch-xenstore (conformance I5) and administrators apply these settings to the published pid,
+/// which is the supervisor's, but intend them for the daemon.
 class InheritedLimits {
  public:
   InheritedLimits();
-  /// Passes on the values that changed since the last call. Skips those that it may not set.
+  /// Applies the values that have changed since the last call to `child`. Values that this process
+  /// is not permitted to set are skipped.
   void pass_on(pid_t child);
 
  private:

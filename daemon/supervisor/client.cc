@@ -20,10 +20,11 @@ namespace {
 
 constexpr std::chrono::milliseconds kStartPatience{10'000};
 constexpr int kMessagesPerPass = 64;
-/// Between ALIVEs of a start that waits for others. The supervisor's limit for it is not told.
+/// Heartbeat interval during start-up. The supervisor does not announce its start-up timeout.
 constexpr std::chrono::seconds kStartInterval{1};
 constexpr std::chrono::milliseconds kHandOverPatience{2'000};
-/// For a supervisor that is told of a live update: it does nothing else that takes time.
+/// Timeout for flushing the send queue. The supervisor performs no slow operations, so it should
+/// read promptly.
 constexpr std::chrono::milliseconds kDrainPatience{5'000};
 
 bool is_seqpacket(int fd) {
@@ -38,7 +39,7 @@ UpdateRole role_of(std::uint16_t flags) {
   return (flags & kUpdateTimedOut) != 0 ? UpdateRole::kTimedOut : UpdateRole::kFailed;
 }
 
-/// True if `fd` is ready for `events` now, or before `deadline`.
+/// Returns true if `fd` is ready for `events` now or becomes ready before `deadline`.
 bool wait_for(int fd, short events, std::chrono::steady_clock::time_point deadline) {
   for (;;) {
     const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -50,13 +51,13 @@ bool wait_for(int fd, short events, std::chrono::steady_clock::time_point deadli
   }
 }
 
-/// True once nobody has the other end.
+/// Returns true if all copies of the peer's end have been closed.
 bool is_closed(int fd) {
   pollfd watched{fd, 0, 0};
   return ::poll(&watched, 1, 0) > 0;
 }
 
-/// An EXEC with these arrives as it is.
+/// Returns true if `args` can be sent with an EXEC message without truncation.
 bool can_be_told(const std::vector<std::string>& words) {
   return !words.empty() && words.size() <= kArgumentsMax &&
          std::all_of(words.begin(), words.end(),
@@ -72,7 +73,7 @@ process::Descriptor Inheritance::take(std::string_view name) {
   return {};
 }
 
-// --- the start ---------------------------------------------------------------
+// --- Start-up ----------------------------------------------------------------
 
 process::StartResult<std::unique_ptr<Client>> Client::adopt(Inheritance& inheritance) {
   inheritance = {};
@@ -84,7 +85,7 @@ process::StartResult<std::unique_ptr<Client>> Client::adopt(Inheritance& inherit
     return process::start_error(std::string(kChannelVariable) +
                                 " names no supervisor's descriptor");
   }
-  // Started through a descriptor, we would be called by its number.
+  // After fexecve() the process name would otherwise be the descriptor number.
   (void)::prctl(PR_SET_NAME, program_invocation_short_name);
   std::unique_ptr<Client> supervisor(new Client(process::Descriptor(fd)));
   auto received = supervisor->receive_inheritance(inheritance);
@@ -159,7 +160,7 @@ void Client::watch() {
   send_pending();
 }
 
-// --- to the supervisor -------------------------------------------------------
+// --- Messages to the supervisor ----------------------------------------------
 
 bool Client::keep(const std::string& name, int fd) {
   if (!is_valid_name(name) || fd < 0) return false;
@@ -187,7 +188,7 @@ void Client::alive() {
   const auto now = std::chrono::steady_clock::now();
   if ((patience_.count() == 0 && ready_) || now < next_alive_) return;
   next_alive_ = now + (ready_ ? patience_ / 6 : kStartInterval);
-  // A supervisor that does not read learns from what is queued already.
+  // Any queued message also counts as a heartbeat, so do not add to a backlog.
   if (!channel_.has_pending()) send(Message{.type = MessageType::kAlive});
 }
 
@@ -216,7 +217,7 @@ void Client::send_pending() {
   left ? writable_.enable() : writable_.disable();
 }
 
-// --- hot swap ----------------------------------------------------------------
+// --- Hot swap ----------------------------------------------------------------
 
 process::StartResult<std::map<std::string, int>> Client::hold() {
   const auto deadline = std::chrono::steady_clock::now() + kHandOverPatience;
@@ -224,7 +225,7 @@ process::StartResult<std::map<std::string, int>> Client::hold() {
   held_ = false;
   send(Message{.type = MessageType::kHold, .value = 1});
   VXS_CRASH_POINT("swap-hold-sent");
-  // If the supervisor dies, the next one says HELLO and knows nothing of this HOLD.
+  // Stop waiting if the supervisor exits, because its replacement will never reply to this HOLD.
   const auto asked = deaths_;
   while (channel_ && !held_ && deaths_ == asked && wait_for(channel_.fd(), POLLIN, deadline)) {
     on_readable();
@@ -240,7 +241,8 @@ process::StartResult<void> Client::hand_over(const HandOver& order) {
   auto written = write_hand_over(order);
   if (!written) return tl::unexpected(written.error());
   order_ = std::move(*written);
-  // The stream has the descriptors' numbers at the supervisor that was asked to hold.
+  // The state stream contains descriptor numbers that are valid only in the supervisor that replied
+  // to hold().
   if (!held_) return process::start_error("the supervisor died meanwhile");
   channel_.queue(Message{.type = MessageType::kHandOver, .name = std::string(kOrderName)});
   if (!drain()) return process::start_error("the supervisor died, or does not read");
@@ -251,8 +253,8 @@ process::StartResult<void> Client::hand_over(const HandOver& order) {
 bool Client::await_supervisor() {
   const auto begin = std::chrono::steady_clock::now();
   const auto deadline = begin + kDrainPatience;
-  // After HELLO the supervisor notices the end of this process and reads what was sent before.
-  // Before start() no callback can be called.
+  // Once a supervisor has sent HELLO, it will detect the exit of this process and read all earlier
+  // messages. The loop is skipped before start(), because callbacks cannot be invoked yet.
   while (loop_ != nullptr && channel_ && std::chrono::steady_clock::now() < deadline &&
          wait_for(channel_.fd(), POLLIN, greeted_ ? begin : deadline)) {
     on_readable();
@@ -260,18 +262,18 @@ bool Client::await_supervisor() {
   return channel_ && greeted_ && drain();
 }
 
-// --- live update -------------------------------------------------------------
+// --- Live update -------------------------------------------------------------
 
 bool Client::drain() {
   const auto deadline = std::chrono::steady_clock::now() + kDrainPatience;
   send_pending();
   while (channel_ && channel_.has_pending()) {
-    // Ready to be written, it may still take nothing: the kernel is short of memory.
+    // Under memory pressure the socket can be writable while sends keep failing.
     if (std::chrono::steady_clock::now() >= deadline) return false;
     if (!wait_for(channel_.fd(), POLLOUT, deadline)) return false;
     send_pending();
   }
-  // A supervisor that died has dropped the queue.
+  // The queue is also empty if it was discarded because the supervisor exited.
   pollfd watched{channel_.fd(), 0, 0};
   return channel_ && ::poll(&watched, 1, 0) >= 0 && (watched.revents & (POLLHUP | POLLERR)) == 0;
 }
@@ -291,7 +293,7 @@ void Client::queue_words(const std::vector<std::string>& words) {
 
 bool Client::exec(process::Descriptor program, const std::vector<std::string>& words,
                   std::chrono::microseconds patience, bool same_formats) {
-  // What is queued already shows that it does not read.
+  // A backlog means that the supervisor is not reading.
   if (!can_be_told(words) || !channel_ || channel_.has_pending()) return false;
   program_ = std::move(program);
   queue_words(words);
@@ -307,7 +309,7 @@ bool Client::taken_over() {
   return drain();
 }
 
-// --- from the supervisor -----------------------------------------------------
+// --- Messages from the supervisor --------------------------------------------
 
 void Client::on_readable() {
   for (int i = 0; i < kMessagesPerPass; ++i) {
@@ -315,7 +317,8 @@ void Client::on_readable() {
     switch (channel_.receive(message)) {
       case Channel::Received::kMessage:
         handle(message);
-        // A new client costs as much as many requests of those there are: one in a pass.
+        // Setting up a client costs as much as many requests, so handle at most one per loop
+        // iteration.
         if (message.type == MessageType::kAccepted) return;
         break;
       case Channel::Received::kStrange:
@@ -332,7 +335,8 @@ void Client::handle(Message& message) {
   if (message.type == MessageType::kAccepted) {
     kept_[message.name] = message.fd.get();
     if (!message.fd) {
-      // The supervisor leaves room (kReserve), so this is the daemon using too much for itself.
+      // The supervisor leaves a reserve (kReservedDescriptors), so the daemon must be using too
+      // many descriptors for other purposes.
       const auto line =
           lost_.line(0, std::chrono::steady_clock::now(),
                      "no descriptor is left for a client, whose connection is closed: raise "
@@ -357,7 +361,8 @@ void Client::handle(Message& message) {
 void Client::tell_program() {
   const auto words = own_words();
   if (!can_be_told(words)) {
-    // No live update can have given us such words: they are those it was started with itself.
+    // A live update cannot have passed such a long command line, so it must be the original one,
+    // which the new supervisor already has.
     spdlog::warn("the command line is too long to tell the new supervisor which program runs");
     return;
   }
@@ -375,16 +380,18 @@ void Client::renew_supervisor() {
   send(Message{.type = MessageType::kRenew, .name = std::string(kRenewalName)});
 }
 
-/// Everything that the dead supervisor had sent was read. The new one gets all that is kept now,
-/// and says HELLO when it reads. One that was renewed closed its end of the channel, too.
+/// Called when the channel has been closed and all messages have been read, either because the
+/// supervisor exited or because it re-executed. Sends all kept descriptors to the new supervisor,
+/// which sends HELLO once it is running.
 void Client::handle_death() {
   readable_ = daemon::Interest();
   writable_ = daemon::Interest();
   channel_ = Channel();
   held_ = false;
   ++deaths_;
-  // If this supervisor died before its HELLO, the next one would do the same; but one that was
-  // renewed is followed by the program that it was before.
+  // Do not respawn a supervisor that exited before sending HELLO, because the next one would fail
+  // in the same way. A failed re-exec is an exception, because the previous binary is spawned
+  // instead.
   const bool worth_it = (std::exchange(greeted_, false) || renewed_) && !managed_;
   renewed_ = renewal_ && !is_closed(renewal_.get());
   auto socket = renewed_   ? std::move(renewal_)
@@ -397,7 +404,7 @@ void Client::handle_death() {
     for (const auto& [name, fd] : kept_) {
       channel_.queue(Message{.type = MessageType::kKeep, .name = name});
     }
-    // It knows the program that the dead one was started with, and that may be an older one.
+    // The new supervisor only has the original command line, which may predate a live update.
     tell_program();
     if (ready_) channel_.queue(Message{.type = MessageType::kReady, .value = room_});
     watch();

@@ -1,4 +1,6 @@
-// Descriptors that outlive the daemon: kept by the supervisor, by name.
+// The daemon's side of the supervisor protocol (message.hh). The daemon uses it to deposit named
+// descriptors that must outlive it, to receive new clients, and to request live updates and hot
+// swaps.
 #pragma once
 
 #include <sys/types.h>
@@ -21,116 +23,132 @@
 
 namespace vxs::supervisor {
 
-/// The role of this start in a live update (supervisor/message.hh).
+/// The role of this process in a live update (see message.hh).
 enum class UpdateRole : std::uint8_t {
   kNone,
-  kTrial,     ///< the new program: it says taken_over() before it changes anything
-  kFailed,    ///< the old one again: previous_status says how the new one ended
-  kTimedOut,  ///< the same, because the new one took too long
+  kTrial,     ///< The new binary. It must call taken_over() before it modifies any state.
+  kFailed,    ///< The old binary, restarted after the new one exited with `previous_status`.
+  kTimedOut,  ///< The old binary, restarted because the new one was not ready in time.
 };
 
-/// What a daemon finds at its start.
+/// The descriptors and status that a daemon receives from the supervisor at start-up.
 struct Inheritance {
-  /// In the order of their names. Empty: this is the first daemon, or the one before kept nothing.
+  /// Sorted by name. Empty if this is the first daemon or the previous one kept no descriptors.
   std::vector<KeptDescriptor> descriptors;
-  std::uint64_t starts = 0;  ///< by this supervisor; 1: it never started another
-  int previous_status = 0;   ///< how the daemon before ended, as wait(2) tells; 0: there was none
+  /// Number of daemons that this supervisor has started, including this one.
+  std::uint64_t starts = 0;
+  int previous_status = 0;  ///< Wait status of the previous daemon, or 0 if there was none.
   UpdateRole update = UpdateRole::kNone;
 
-  /// Moves the descriptor of this name out; none if there is none.
+  /// Moves out the descriptor called `name`. Returns an empty descriptor if there is no such name.
   [[nodiscard]] process::Descriptor take(std::string_view name);
 };
 
-/// The supervisor as the daemon sees it. One thread, the loop's. After adopt() nothing waits: what
-/// the socket does not take at once is queued and sent by the loop.
+/// The daemon's connection to the supervisor. Use it only from the event loop thread. Unless a
+/// method states otherwise, nothing blocks after adopt(): messages that do not fit in the socket
+/// buffer are queued and sent from the event loop.
 ///
-/// What was handed to the socket survives a kill of the daemon, what is still queued does not;
-/// has_pending() tells, and only a supervisor that does not read (it is stopped, or 200 messages
-/// behind) lets anything be queued.
+/// A message that has been written to the socket is delivered even if the daemon is killed, but a
+/// queued message is lost (see has_pending()). Messages are queued only if the supervisor is not
+/// reading, because it is stopped or about 200 messages behind.
 class Client {
  public:
   struct Callbacks {
-    /// A client connected, and is kept under this name already. Non-blocking, close-on-exec.
+    /// Called for each new client. The supervisor already keeps the connection under `name`. `fd`
+    /// is non-blocking and close-on-exec.
     std::function<void(std::string name, process::Descriptor fd)> accepted;
-    /// The supervisor died, and the daemon goes on. `successor`: another supervisor was started and
-    /// gets all that is kept. Without one, no client is accepted and the daemon is not restarted,
-    /// unless a service manager ends this daemon and starts both again.
-    std::function<void(bool successor)> died;
-    /// Another supervisor took over; supervisor_pid() is new (pid file).
+    /// Called when the supervisor has exited while the daemon is still running. If `respawned` is
+    /// true, a replacement has been started and will receive all kept descriptors. Otherwise no new
+    /// clients are accepted and the daemon will not be restarted after a crash, unless a service
+    /// manager terminates the daemon and restarts both processes.
+    std::function<void(bool respawned)> died;
+    /// Called when a new supervisor has taken over. Update the pid file from supervisor_pid().
     std::function<void()> replaced;
   };
 
-  /// Takes VXENSTORED_SUPERVISOR_FD out of the environment and waits, at most ten seconds, until
-  /// the supervisor has filled `inheritance`. Null if there is no such variable, and so no
-  /// supervisor. Call it before any thread is started. Errors: the descriptor is no supervisor's;
-  /// the supervisor died.
+  /// Connects to the supervisor through VXENSTORED_SUPERVISOR_FD, removes that variable from the
+  /// environment, and waits up to ten seconds to receive `inherited`. Returns null if the variable
+  /// is not set, which means that the daemon is unsupervised. Call this before starting any
+  /// threads.
+  ///
+  /// Fails if the descriptor is not a supervisor channel, if the supervisor exits, times out or
+  /// uses an older protocol, or if this process runs out of descriptors.
   [[nodiscard]] static process::StartResult<std::unique_ptr<Client>> adopt(
       Inheritance& inheritance);
   ~Client();
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
 
-  /// Begins to call back. Clients that connect before wait in the socket. Once; the loop outlives
-  /// this object.
+  /// Starts invoking the callbacks. Clients accepted earlier are queued in the socket until then.
+  /// Call this only once. `loop` must outlive this object.
   void start(daemon::EventLoop& loop, Callbacks callbacks);
 
-  /// Keeps a descriptor from now on; one of the same name is replaced. The caller still owns `fd`,
-  /// which stays open until release(), or until the name is kept anew. Names as
-  /// is_valid_name has them; those that begin with "listen" are accepted on if they
-  /// listen; those that begin with "client-" are the supervisor's to give. False: no such name.
+  /// Asks the supervisor to keep `fd` under `name`, replacing any descriptor with that name. The
+  /// caller retains ownership of `fd` and must leave it open until the name is released or reused.
+  /// The supervisor accepts connections on listening sockets whose names start with "listen". Names
+  /// that start with "client-" are assigned by the supervisor. Returns false if `name` fails
+  /// is_valid_name() or `fd` is negative.
   bool keep(const std::string& name, int fd);
-  /// Ends the keeping. For a connection: shutdown(SHUT_RDWR), the record of its end, this, close.
+  /// Asks the supervisor to close its copy of a descriptor. To close a connection, call
+  /// shutdown(SHUT_RDWR), journal the disconnection, call release(), and then call close().
   void release(const std::string& name);
-  /// The descriptor that keep() was given under this name; -1: none.
+  /// Returns the descriptor that was passed to keep() under `name`, or -1.
   [[nodiscard]] int kept(const std::string& name) const noexcept;
 
-  /// Requests are answered from now on: what systemd, and the parent of the daemon form, wait for.
-  /// The supervisor accepts no more clients than there is `room` for at once; 0: any number.
+  /// Reports that the daemon is serving requests. systemd, and the parent process in daemon mode,
+  /// wait for this. `capacity` limits the number of concurrent clients that the supervisor accepts;
+  /// 0 means no limit.
   void ready(std::uint64_t room = 0);
-  /// An orderly end: another daemon is started only if this one is killed, and to end in order.
+  /// Announces a clean shutdown. From now on the supervisor restarts the daemon only if it is
+  /// killed, and only to complete the shutdown.
   void stopping();
-  /// This process does not hang. Call it often from ready() on, and while a start waits: the
-  /// supervisor, which kills a silent daemon, is told no more often than it needs.
+  /// Sends a heartbeat to the supervisor's watchdog. Call this frequently after ready(), and during
+  /// any wait at start-up. Heartbeats are rate-limited internally.
   void alive();
 
-  // --- live update -------------------------------------------------------------
-  /// Asks for `program` to be started with these words, the first of which is its argv[0], when
-  /// this process has ended. If it is not ready() within `patience`, or ends before, this program
-  /// is started again; without `same_formats` only until it says taken_over(). False: the
-  /// supervisor is not there, does not read, or cannot be told that many words; end only if that is
-  /// well. All that was said before has arrived then.
+  // --- Live update -------------------------------------------------------------
+  /// Asks the supervisor to start `program` with `args` (including argv[0]) after this process
+  /// exits. If the new binary exits early or does not call ready() within `timeout`, the supervisor
+  /// restarts the current binary. Unless `same_formats` is set, this rollback is possible only
+  /// until the new binary calls taken_over().
+  ///
+  /// Blocks until all queued messages have been sent. Returns false if the supervisor has exited or
+  /// is not reading, or if `args` exceeds the protocol limits. The caller should exit only on
+  /// success.
   [[nodiscard]] bool exec(process::Descriptor program, const std::vector<std::string>& words,
                           std::chrono::microseconds patience, bool same_formats = false);
-  /// The new program reproduced the state, and begins to change it. False: the supervisor was not
-  /// told, and nothing may be changed.
+  /// Reports that the new binary has recovered the old daemon's state and is about to modify it.
+  /// Blocks until the message has been sent. If this returns false, the state must not be modified.
   [[nodiscard]] bool taken_over();
-  /// The words of this process's own command line.
+  /// Returns the command line of this process.
   [[nodiscard]] static std::vector<std::string> own_words();
 
-  // --- hot swap (supervisor/hand_over.hh) --------------------------------------
-  /// Makes the supervisor stop accepting. accepted() first reports the clients accepted so far.
-  /// Returns the numbers that all kept descriptors have at the supervisor. Waits at most two
-  /// seconds; do not call it from a callback. Errors: there is no supervisor, it does not answer,
-  /// or it died (a successor knows nothing of this call).
+  // --- Hot swap (supervisor/handover.hh) ---------------------------------------
+  /// Makes the supervisor stop accepting clients. Clients that it has already accepted are first
+  /// reported through the `accepted` callback. Returns the descriptor number, in the supervisor's
+  /// process, of every kept descriptor. Blocks for up to two seconds and must not be called from a
+  /// callback. Fails if there is no supervisor, if it does not reply, or if it exits (a replacement
+  /// does not inherit the hold).
   [[nodiscard]] process::StartResult<std::map<std::string, int>> hold();
-  /// Takes that back.
+  /// Undoes hold().
   void go_on();
-  /// What the supervisor is to become when this process has ended, which is to be the next thing it
-  /// does: from success on it becomes that, however this process ends. Errors: as
-  /// hold(), also if it is not the supervisor any more that hold() asked; the order cannot be
-  /// written down.
+  /// Tells the supervisor which program to execute once this process has exited. After a successful
+  /// call the supervisor does so regardless of the exit status, and the caller must exit
+  /// immediately. Fails for the same reasons as hold(), if the supervisor has been replaced since
+  /// hold(), or if the plan cannot be serialised.
   [[nodiscard]] process::StartResult<void> hand_over(const HandOver& order);
-  /// Call it before this process ends to be started again. If the supervisor died, waits at most
-  /// five seconds until its successor has all descriptors. False: no supervisor will start another
-  /// daemon, though a service manager may.
+  /// Call this before exiting in order to be restarted. If the supervisor has exited, waits up to
+  /// five seconds for its replacement to receive all descriptors. Returns false if no supervisor
+  /// will restart the daemon, although a service manager still may.
   [[nodiscard]] bool await_supervisor();
 
-  /// A service manager has all that is kept, and starts supervisor and daemon again when the former
-  /// dies.
+  /// Returns true if a service manager holds copies of all kept descriptors and restarts both
+  /// processes when the supervisor exits.
   [[nodiscard]] bool managed() const noexcept { return managed_; }
-  /// The pid for the pid file. Of a dead one until replaced().
+  /// Returns the pid to write to the pid file. After the supervisor exits, the value is stale until
+  /// the `replaced` callback runs.
   [[nodiscard]] pid_t supervisor_pid() const noexcept { return supervisor_pid_; }
-  /// False between died() and replaced().
+  /// Returns false while there is no channel to a supervisor.
   [[nodiscard]] bool connected() const noexcept { return static_cast<bool>(channel_); }
   [[nodiscard]] bool has_pending() const noexcept { return channel_.has_pending(); }
 
@@ -142,13 +160,13 @@ class Client {
   void on_readable();
   void handle(Message& message);
   void handle_death();
-  /// After a live update: the supervisor is to be of the new version, too.
+  /// Asks the supervisor to re-exec after a live update, so that it also runs the new version.
   void renew_supervisor();
   void tell_program();
   void watch();
   void send(Message message);
   void send_pending();
-  /// Until the socket has taken everything. False: it does not.
+  /// Blocks until all queued messages have been sent. Returns false on timeout or disconnection.
   [[nodiscard]] bool drain();
   void queue_words(const std::vector<std::string>& words);
 
@@ -157,25 +175,25 @@ class Client {
   Callbacks callbacks_;
   daemon::Interest readable_;
   daemon::Interest writable_;
-  std::map<std::string, int> kept_;     ///< not owned
-  std::map<std::string, int> numbers_;  ///< of what is kept, at the supervisor
-  bool held_ = false;                   ///< HELD came, and its sender lives
-  std::uint64_t deaths_ = 0;            ///< of supervisors
-  process::Descriptor order_;           ///< of HAND_OVER, on its way
-  process::Descriptor program_;         ///< that exec() or a new supervisor is told of
+  std::map<std::string, int> kept_;     ///< The descriptors are not owned.
+  std::map<std::string, int> numbers_;  ///< Descriptor numbers in the supervisor's process.
+  bool held_ = false;                   ///< The current supervisor has sent HELD.
+  std::uint64_t deaths_ = 0;            ///< Number of times that the channel has been closed.
+  process::Descriptor order_;           ///< Attached to the queued HANDOVER.
+  process::Descriptor program_;         ///< Attached to the queued EXEC.
   pid_t supervisor_pid_ = 0;
-  std::chrono::microseconds patience_{0};  ///< the supervisor's with a silent daemon; 0: no end
+  std::chrono::microseconds patience_{0};  ///< Zero if the watchdog is disabled.
   std::chrono::steady_clock::time_point next_alive_{};
-  bool managed_ = false;  ///< by a service manager
-  bool greeted_ = false;  ///< this supervisor said HELLO
+  bool managed_ = false;
+  bool greeted_ = false;  ///< The current supervisor has sent HELLO.
   bool ready_ = false;
   Successor successor_;
-  bool updated_ = false;                ///< the new program of a live update, until it is ready
-  process::Descriptor renewal_;         ///< RENEW: our end
-  process::Descriptor renewal_theirs_;  ///< the other one, on its way
-  bool renewed_ = false;                ///< this supervisor was renewed, and has yet to say HELLO
-  std::uint64_t room_ = 0;              ///< of ready()
-  logging::RateLimiter lost_;           ///< of lines about clients that did not arrive
+  bool updated_ = false;  ///< True in the new binary of a live update until ready() is called.
+  process::Descriptor renewal_;         ///< Our end of the channel to use after REEXEC.
+  process::Descriptor renewal_theirs_;  ///< The supervisor's end, until it has been sent.
+  bool renewed_ = false;       ///< The supervisor has re-executed and has not yet sent HELLO.
+  std::uint64_t room_ = 0;     ///< The value passed to ready().
+  logging::RateLimiter lost_;  ///< Limits log messages about dropped clients.
 };
 
 }  // namespace vxs::supervisor

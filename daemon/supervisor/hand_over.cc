@@ -21,7 +21,8 @@
 namespace vxs::supervisor {
 namespace {
 
-// Words that end in NUL: a mark, then kind and text in turn, then the mark again.
+// A plan is serialised as NUL-terminated strings: the marker, alternating keys and values, and the
+// marker again.
 constexpr std::string_view kMark = "vxenstored-hand-over-1";
 constexpr std::size_t kMaxBytes = 1U << 20;
 
@@ -30,7 +31,8 @@ void put(std::string& text, std::string_view word) {
   text.push_back('\0');
 }
 
-/// Signals and descriptors as a program expects them; undone at the end.
+/// Prepares the signal mask, descriptors and files for an exec. The destructor, which runs only if
+/// the exec did not happen, undoes the changes.
 class Undressed {
  public:
   Undressed() {
@@ -65,7 +67,7 @@ class Undressed {
 
  private:
   sigset_t mask_{};
-  std::vector<std::pair<int, int>> passed_;  ///< with their flags
+  std::vector<std::pair<int, int>> passed_;  ///< Descriptors and their original status flags.
   std::vector<std::pair<std::string, std::string>> renamed_;
 };
 

@@ -1,5 +1,5 @@
-// The last thing a supervisor does: it becomes another program, a C xenstored for example, with its
-// own pid and some of the descriptors it keeps (hot swap).
+// Replaces the supervisor process with another program while preserving its pid and selected
+// descriptors. Used for a hot swap to C xenstored and for supervisor re-exec.
 #pragma once
 
 #include <sys/stat.h>
@@ -15,46 +15,54 @@
 
 namespace vxs::supervisor {
 
-/// A plain value, which a daemon sends in a file that was never named (HAND_OVER).
+/// Describes the program to execute in a hot swap. The daemon sends it to the supervisor in a memfd
+/// attached to HANDOVER.
 struct HandOver {
-  std::string file{};  ///< absolute
-  /// identity_of() the file that was examined: no other is executed. Empty: any.
+  std::string file{};  ///< Absolute path of the executable.
+  /// The file_identity() of the executable when the daemon validated it. The exec is refused if the
+  /// file has changed since. An empty string disables the check.
   std::string identity{};
-  std::vector<std::string> arguments{};  ///< its command line, the program's name included
-  /// Names of kept descriptors that stay open. They have the numbers that NUMBER told, and block
-  /// (a C xenstored takes EAGAIN for the end of a connection).
+  std::vector<std::string> arguments{};  ///< Includes argv[0].
+  /// Names of the kept descriptors that the program inherits. They retain the numbers reported by
+  /// FD_NUMBER. They are switched to blocking mode, because C xenstored treats EAGAIN as a closed
+  /// connection.
   std::vector<std::string> descriptors{};
-  /// Files to rename when all else is done, in this order; renamed back if the program cannot be
-  /// started, and then removed by the supervisor. So the new name says that the supervisor is gone.
+  /// Files to rename (from, to), in order, immediately before the exec. If the exec fails, the
+  /// renames are undone and the supervisor removes the files. The presence of a target name
+  /// therefore shows that the supervisor is no longer running.
   std::vector<std::pair<std::string, std::string>> renames{};
   friend bool operator==(const HandOver&, const HandOver&) = default;
 };
 
-/// Tells a file from every other one, and from itself with another content.
+/// Returns a string that identifies a file and changes when the file is modified.
 [[nodiscard]] std::string identity_of(const struct stat& status);
 
-/// Errors: no memory; a NUL in a string, or more than 1 MiB.
+/// Serialises `plan` into a memfd. Fails if memory is exhausted, a string contains a NUL byte, or
+/// the result exceeds 1 MiB.
 [[nodiscard]] process::StartResult<process::Descriptor> write_hand_over(const HandOver& order);
-/// Nothing: the file is not one of ours, or not whole.
+/// Returns nullopt if the file is not a handover plan or is truncated.
 [[nodiscard]] std::optional<HandOver> read_hand_over(int fd);
 
-/// The files that were to get other names, if the order is not carried out.
+/// Removes the source files of `plan.renames`. Call this if the plan is abandoned.
 void remove_prepared(const HandOver& order) noexcept;
 
-/// Becomes the program. Returns only if that failed, with everything as it was; it fails, too,
-/// where the path names another file than the one that was examined. `find`: the descriptor kept
-/// under a name, -1 if there is none, which is a failure. No signal is blocked or handled then, and
-/// nothing of ours is in the environment.
+/// Executes the program described by `plan`, with no signals blocked or caught and with all
+/// VXENSTORED_* variables removed from the environment. `find` returns the descriptor that is kept
+/// under a name, or -1.
+///
+/// Returns only on failure, after undoing all changes. A missing descriptor and an executable that
+/// has changed since validation are also failures.
 [[nodiscard]] process::StartError become(const HandOver& order,
                                          const std::function<int(const std::string&)>& find);
 
-/// The path of this process's program, if another file lies there by now; else empty.
+/// Returns the path of this process's executable if a different file has since been installed
+/// there. Otherwise returns an empty string.
 [[nodiscard]] std::string installed_since();
 
-/// Becomes the program in this file, with the same command line, as a supervisor that goes on with
-/// the daemon at the other end of `channel` (kAdoptVariable). Signals stay blocked, so that none is
-/// lost. `variables`: "NAME=VALUE", besides the environment. Returns only if that failed, with
-/// everything as it was.
+/// Executes `file` with the current command line. The new supervisor adopts the daemon at the other
+/// end of `channel` (see kAdoptVariable). Signals remain blocked so that none is lost. `variables`
+/// contains additional "NAME=VALUE" environment entries. Returns only on failure, after undoing all
+/// changes.
 [[nodiscard]] process::StartError become_installed(const std::string& file, int channel,
                                                    std::vector<std::string> variables);
 

@@ -25,19 +25,20 @@ bool is_listening(int fd) {
   return ::getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listening, &size) == 0 && listening != 0;
 }
 
-/// True if both are the same open file.
+/// Returns true if both descriptors refer to the same open file description.
 bool are_same(int one, int other) {
   struct stat a {};
   struct stat b {};
   if (::fstat(one, &a) != 0 || ::fstat(other, &b) != 0) return false;
   if (a.st_dev != b.st_dev || a.st_ino != b.st_ino) return false;
-  // A device's inode has many handles, each with event channels of its own.
+  // Comparing inodes is not enough for a device: each open handle has its own event channels.
   return S_ISSOCK(a.st_mode) ||
          ::syscall(SYS_kcmp, ::getpid(), ::getpid(), KCMP_FILE, one, other) == 0;
 }
 
-/// Clients see the pid of the process that called listen() last (SO_PEERCRED): that is to be the
-/// supervisor's, not that of a dead daemon. And accept() must not wait if a client is gone again.
+/// Clients see the pid of the last process that called listen() (SO_PEERCRED), so call it again to
+/// report the supervisor instead of a daemon that may have exited. The socket is also made
+/// non-blocking, so that accept() cannot block if the client has already disconnected.
 void make_ours(const std::string& name, int fd) {
   if (!name.starts_with(kListenPrefix) || !is_listening(fd)) return;
   (void)::listen(fd, process::kListenBacklog);
@@ -56,8 +57,8 @@ void KeptDescriptors::take_passed(std::vector<KeptDescriptor> passed) {
 void KeptDescriptors::keep(const std::string& name, process::Descriptor fd) {
   make_ours(name, fd.get());
   unclaimed_.erase(name);
-  // Each daemon gives again what it was given. Replacing it would leave the service manager without
-  // it for a moment.
+  // A restarted daemon resends the descriptors that it inherited. Replacing such a descriptor would
+  // briefly remove it from the service manager's store.
   if (const int kept = find(name); kept >= 0 && are_same(kept, fd.get())) return;
   manager_.remove(name);
   kept_.insert_or_assign(name, std::move(fd));
@@ -104,7 +105,8 @@ void KeptDescriptors::release_unclaimed() {
 }
 
 std::string KeptDescriptors::socket_path() const {
-  // Not listeners(): with volatile connections the socket is kept under another name.
+  // listeners() is not sufficient here: if connections are not preserved, the socket is kept under
+  // a different name.
   for (const auto& [name, fd] : kept_) {
     if (name.starts_with(kClientPrefix) || !is_listening(fd.get())) continue;
     sockaddr_un address{};

@@ -1,4 +1,4 @@
-// All descriptors that must outlive the daemon.
+// The descriptors that the supervisor keeps open across daemon restarts.
 #pragma once
 
 #include <map>
@@ -12,39 +12,43 @@
 
 namespace vxs::supervisor {
 
-/// From a supervisor to the program that it becomes: "NUMBER=NAME:" for each descriptor.
+/// Passes the kept descriptors across a supervisor re-exec. The value contains "NUMBER=NAME:" for
+/// each descriptor.
 inline constexpr const char* kKeptVariable = "VXENSTORED_SUPERVISOR_KEPT";
 
-/// By name. The service manager gets each of them as well, for the next supervisor. One thread.
+/// Owns descriptors by name. Each one is also stored with the service manager, so that it survives
+/// a supervisor crash. Not thread-safe.
 class KeptDescriptors {
  public:
-  /// `manager` outlives this object.
+  /// `manager` must outlive this object.
   explicit KeptDescriptors(ServiceManager& manager) noexcept : manager_(manager) {}
 
-  /// Takes the descriptors that the service manager kept for an earlier supervisor.
+  /// Takes ownership of the descriptors that the service manager stored for an earlier supervisor.
   void take_passed(std::vector<KeptDescriptor> passed);
-  /// Replaces the one of this name.
+  /// Adds a descriptor, replacing any existing one with the same name.
   void keep(const std::string& name, process::Descriptor fd);
-  /// False: there is none of this name.
+  /// Closes a descriptor. Returns false if the name is unknown.
   bool release(const std::string& name);
 
-  // --- this process becomes another program ----------------------------------
-  /// Leaves all descriptors open over an exec, so that the daemon may die meanwhile. Returns
-  /// kKeptVariable with its value, for the environment.
+  // --- Supervisor re-exec ----------------------------------------------------
+  /// Clears close-on-exec on all descriptors, so that they survive even if the daemon crashes
+  /// during the re-exec. Returns the environment entry for kKeptVariable.
   [[nodiscard]] std::string pass_on() const;
-  /// Undoes pass_on(), because the exec failed.
+  /// Undoes prepare_exec() after a failed exec.
   void take_back() const;
-  /// In the new program: takes what was passed on, and kKeptVariable out of the environment.
-  /// False: no program before this one passed anything on.
+  /// Takes ownership of the descriptors listed in kKeptVariable and removes the variable from the
+  /// environment. Returns false if it was not set, which means that this is not a re-exec.
   bool take_over();
-  /// Releases what was taken over and not given to keep() since: the daemon closed it meanwhile.
+  /// Releases the restored descriptors that have not been passed to keep() since. The daemon closed
+  /// those during the re-exec.
   void release_unclaimed();
-  /// The daemon died before it named all that it had, so that the next one gets everything.
+  /// Retains all restored descriptors for the next daemon. Used when the daemon exits before it has
+  /// resent all of its descriptors.
   void claim_all() noexcept { unclaimed_.clear(); }
 
-  /// -1: there is none.
+  /// Returns -1 if the name is unknown.
   [[nodiscard]] int find(const std::string& name) const;
-  /// The sockets that clients connect to.
+  /// Returns the listening sockets on which the supervisor accepts clients.
   [[nodiscard]] std::vector<int> listeners() const;
   /// The path of the daemon's listening socket, or an empty string if none is kept.
   [[nodiscard]] std::string socket_path() const;

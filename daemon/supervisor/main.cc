@@ -1,4 +1,4 @@
-// vxenstored-supervise: the supervisor for a daemon that is a command of its own.
+// Entry point of vxenstored-supervise, the standalone supervisor.
 #include <spdlog/spdlog.h>
 #include <sys/prctl.h>
 
@@ -14,7 +14,8 @@ int main(int argc, char** argv) {
   using namespace vxs;
   process::normalise_process();
   process::prepare_signals();
-  // Started by a daemon through a descriptor, it would be called by the descriptor's number.
+  // When the daemon starts a replacement supervisor through /proc/self/fd, the process name would
+  // otherwise be the descriptor number.
   (void)::prctl(PR_SET_NAME, "vxenstored-supervise");
   const auto line = supervisor::parse_command_line(argc, argv);
   if (!line) {

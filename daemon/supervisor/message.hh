@@ -1,59 +1,62 @@
-// What supervisor and daemon say to each other: the protocol, version 2.
+// The protocol between the supervisor and the daemon, version 2.
 //
-// The two share a SOCK_SEQPACKET pair; the daemon finds its end in the environment variable
-// VXENSTORED_SUPERVISOR_FD. One message is one packet: a Head in the byte order of the machine, the
-// name, and with some a descriptor (SCM_RIGHTS). A later version may put bytes behind the name and
-// may add types; a receiver skips both.
+// The two processes share a SOCK_SEQPACKET socket pair. VXENSTORED_SUPERVISOR_FD holds the number
+// of the daemon's end. Each message is one packet that consists of a PacketHeader (channel.cc) in
+// host byte order, a name and, for some types, a descriptor (SCM_RIGHTS). Later versions may append
+// data after the name and add message types. Receivers ignore both.
 //
-//   supervisor                                    daemon
-//   HELLO  version, pid, interval of ALIVE  -->
-//   KEPT   name, descriptor   (each one)    -->
-//   START  how often, how the last one died -->
-//                                           <--   KEEP     name, descriptor
+// Normal operation:
+//
+//   Supervisor                                    Daemon
+//   HELLO    version, pid, watchdog timeout -->
+//   KEPT     name, fd (one per descriptor)  -->
+//   START    start count, last wait status  -->
+//                                           <--   KEEP     name, fd
 //                                           <--   READY
-//   ACCEPTED client-<n>, descriptor         -->
+//   ACCEPTED client-<n>, fd                 -->
 //                                           <--   RELEASE  name
-//                                           <--   ALIVE    (within the interval from READY on, and
-//                                                           while a start waits for others)
-//                                           <--   STOPPING (its end is final, unless it is killed)
+//                                           <--   ALIVE    (heartbeat after READY, and during
+//                                                           waits at start-up)
+//                                           <--   STOPPING (no restart unless it is killed)
 //
-// Hot swap: the supervisor becomes another program (hand_over.hh).
+// In a hot swap, the supervisor executes another program (handover.hh):
 //
-//   daemon                                        supervisor
-//   HOLD                                    -->   accepts nobody from here on
-//                                           <--   NUMBER name, its descriptor here   (each one)
+//   Daemon                                        Supervisor
+//   HOLD                                    -->   Stops accepting clients.
+//                                           <--   FD_NUMBER name, number (one per descriptor)
 //                                           <--   HELD
-//   HAND_OVER  descriptor of the order      -->
-//   (ends, whatever its status)                   becomes the program; if it cannot, or the daemon
-//                                                 ends before, starts a daemon as after a kill
+//   HANDOVER fd of the plan                 -->
+//   Exits with any status.                        Executes the program.
 //
-// Live update: another program follows a daemon; if it is not ready in time, the daemon's own
-// program is started again.
+// If the exec fails, or the daemon exits before HANDOVER, the daemon is restarted as after a crash.
 //
-//   daemon                                        supervisor
-//   KEEP     update, what the new one needs -->
-//   ARGUMENT word (each one)                -->
-//   EXEC     descriptor, patience           -->   holds both programs from now on
-//   (ends, whatever its status)                   starts the new one; if the daemon says anything
-//                                                 more instead of ending, that is off
-//   new one                                 <--   as above, START with kUpdateTrial
-//   TAKEN_OVER                              -->   the state is reproduced, and changed from here on
-//   READY                                   -->   lets go of the old program
+// In a live update, the supervisor starts a new daemon binary:
 //
-// After that the supervisor becomes the program that a package put in its place, if one did:
+//   Daemon                                        Supervisor
+//   KEEP     "update", fd of the marker     -->
+//   ARGUMENT text (one per argument)        -->
+//   EXEC     fd of the binary, timeout      -->   Holds both binaries open.
+//   Exits with any status.                        Starts the new binary.
+//   New daemon                              <--   HELLO, KEPT, START with kUpdateTrial
+//   TAKEN_OVER                              -->   The state is verified and may now be modified.
+//   READY                                   -->   Closes the old binary.
 //
-//   RENEW      descriptor of a channel      -->   keeps all it has, and says HELLO there as the
-//                                                 new program, with the pid of the old one
+// Any further message from the old daemon after EXEC cancels the update. If the new daemon exits
+// before READY, or misses the timeout and is killed with SIGKILL, the old binary is restarted on
+// the current state with kUpdateFailed. Without kSameFormats the old binary cannot read the new
+// daemon's state, so rollback is possible only until TAKEN_OVER. The supervisor processes all of a
+// daemon's messages before handling its exit, so the messages that it received determine which
+// binary continues.
 //
-// If the new one ends before READY, or does not say it in time (SIGKILL then), the old one is
-// started on what is there: START with kUpdateFailed. Where EXEC had no kSameFormats the old one
-// cannot read what the new one writes, and is let go at TAKEN_OVER. What the new one sent is
-// carried out before its end is looked at: so it is the supervisor's receipt that decides which of
-// the two goes on.
+// After a live update, the supervisor re-executes itself if its own binary has been replaced:
 //
-// A supervisor that goes on for one that died or was renewed (VXENSTORED_SUPERVISOR_ADOPT names its
-// end then) says HELLO only; the daemon answers with KEEP for all it has, with ARGUMENTs
-// and EXEC with kInUse for the program that it is, and READY.
+//   Daemon                                        Supervisor
+//   REEXEC   fd of a new channel            -->   Executes the new binary with the same pid and
+//                                                 descriptors, and sends HELLO on the new channel.
+//
+// A supervisor that adopts a running daemon, after a supervisor crash or a re-exec, finds its end
+// of the channel in VXENSTORED_SUPERVISOR_ADOPT and sends only HELLO. The daemon sends KEEP for
+// each of its descriptors, ARGUMENT and EXEC with kInUse to identify its binary, and READY.
 #pragma once
 
 #include <cstdint>
@@ -67,73 +70,86 @@ namespace vxs::supervisor {
 
 inline constexpr std::uint16_t kProtocolVersion = 2;
 inline constexpr const char* kChannelVariable = "VXENSTORED_SUPERVISOR_FD";
-/// A daemon's exit status when its journal lost records that no client was told of. The supervisor
-/// starts it again as after a kill, even if no daemon was ever ready.
+/// The daemon's exit status when the journal has lost records that were not yet acknowledged to any
+/// client. The supervisor treats it as a crash and restarts the daemon, even if no daemon has been
+/// ready yet.
 inline constexpr int kJournalFailed = 74;
+/// Holds a replacement supervisor's end of the channel to the daemon that it adopts.
 inline constexpr const char* kAdoptVariable = "VXENSTORED_SUPERVISOR_ADOPT";
 
-/// Bytes of a descriptor's name. systemd takes 255.
+/// Maximum length of a descriptor name in bytes. systemd allows 255.
 inline constexpr std::size_t kNameMax = 128;
-/// The supervisor accepts on every descriptor that listens and whose name begins so.
+/// The supervisor accepts clients on every listening socket whose name has this prefix.
 inline constexpr std::string_view kListenPrefix = "listen";
-/// Names the supervisor gives to what it accepted: the prefix and a number that no other
-/// connection since the boot has had.
+/// The supervisor names each accepted connection with this prefix followed by a number that is
+/// unique since boot.
 inline constexpr std::string_view kClientPrefix = "client-";
 
-/// The daemon's configuration, for its successor after a death. The supervisor forgets it at a
-/// SIGHUP that comes while each start fails, because the operator has probably mended the file.
+/// Names the descriptor that holds the active configuration, for use after a crash. If the
+/// supervisor receives SIGHUP while the daemon repeatedly fails to start, it releases this
+/// descriptor, because the administrator has probably corrected the configuration file.
 inline constexpr std::string_view kConfigurationName = "configuration";
 
 enum class MessageType : std::uint16_t {
-  // To the daemon.
-  kHello = 1,     ///< value: the supervisor's pid; more: microseconds within which an ALIVE is due
-                  ///< (0: none is); flags: kManaged
-  kKept = 2,      ///< name, descriptor
-  kStart = 3,     ///< value: starts by this supervisor, this one included; more: the wait status of
-                  ///< the daemon before (0: there was none)
-  kAccepted = 4,  ///< name, descriptor
-  kNumber = 5,    ///< name; value: the number of the kept descriptor here
-  kHeld = 6,      ///< all NUMBERs were sent, and all ACCEPTEDs
-  // To the supervisor.
-  kReady = 16,     ///< requests are answered; value: so many clients at most are to be accepted at
-                   ///< once (0: any number)
-  kAlive = 17,     ///< the main loop runs
-  kKeep = 18,      ///< name, descriptor; a kept one of the same name is replaced
-  kRelease = 19,   ///< name; one that is not kept is nothing
-  kStopping = 20,  ///< an orderly end: another is started only if this one is killed
-  // To the supervisor: live update.
-  kExec = 32,       ///< name, descriptor of a program file; the ARGUMENTs before it are its command
-                    ///< line. value: microseconds until it has to have taken over; flags: below
-  kTakenOver = 33,  ///< of a new program: it changes the state from here on
-  kArgument = 34,   ///< name: one word, any bytes but NUL, at most kArgumentMax of them
-  // To the supervisor: hot swap.
-  kHold = 40,      ///< value 0: accept again
-  kHandOver = 41,  ///< name, descriptor
-  kRenew = 42,     ///< name, descriptor
+  // Supervisor to daemon.
+  /// `value` is the supervisor's pid. `extra` is the watchdog timeout in microseconds, or 0 if the
+  /// watchdog is disabled. `flags` may contain kManaged.
+  kHello = 1,
+  kKept = 2,  ///< Carries the name and a copy of one kept descriptor.
+  /// `value` is the number of daemons that this supervisor has started, including this one. `extra`
+  /// is the wait status of the previous daemon, or 0 if there was none.
+  kStart = 3,
+  kAccepted = 4,  ///< Carries the name and descriptor of a new connection.
+  kNumber = 5,    ///< `value` is the supervisor's descriptor number for `name`.
+  kHeld = 6,      ///< Confirms HOLD. All FD_NUMBER and ACCEPTED messages have been sent.
+
+  // Daemon to supervisor.
+  /// The daemon is serving requests. `value` is the maximum number of concurrent clients, or 0 for
+  /// no limit.
+  kReady = 16,
+  kAlive = 17,     ///< Heartbeat from the event loop.
+  kKeep = 18,      ///< Carries a name and a descriptor to keep. Replaces any existing entry.
+  kRelease = 19,   ///< Closes the descriptor called `name`. Unknown names are ignored.
+  kStopping = 20,  ///< Clean shutdown. The daemon is restarted only if it is killed.
+
+  // Daemon to supervisor, for a live update.
+  /// Carries the descriptor of an executable, whose command line is given by the preceding ARGUMENT
+  /// messages. `value` is the start-up timeout in microseconds. `flags` may contain kInUse or
+  /// kSameFormats.
+  kExec = 32,
+  kTakenOver = 33,  ///< The new binary is about to modify the state.
+  kArgument = 34,   ///< `name` is one argument of up to kMaxArgumentSize bytes, without NULs.
+
+  // Daemon to supervisor, for a hot swap or a supervisor re-exec.
+  kHold = 40,      ///< Stops accepting clients, or resumes if `value` is 0.
+  kHandOver = 41,  ///< Carries a memfd that contains a HandoverPlan.
+  kRenew = 42,     ///< Carries the channel to use after the re-exec.
 };
 
-/// Bytes of an ARGUMENT's word. Words per EXEC: kArgumentsMax.
+/// Limits on the length of one argument in bytes, and on the number of arguments per EXEC.
 inline constexpr std::size_t kArgumentMax = 4064;
 inline constexpr std::size_t kArgumentsMax = 256;
 
-/// START: this is the new program of a live update.
+/// START flag: the daemon is the new binary of a live update.
 inline constexpr std::uint16_t kUpdateTrial = 1;
-/// START: the live update that this program began has failed; `more` is how the new one ended.
+/// START flag: the live update that this binary initiated has failed. `extra` is the wait status of
+/// the new binary.
 inline constexpr std::uint16_t kUpdateFailed = 2;
-/// START, with kUpdateFailed: because it was not ready in time.
+/// START flag, set together with kUpdateFailed: the new binary was not ready in time.
 inline constexpr std::uint16_t kUpdateTimedOut = 4;
-/// EXEC: the program that runs already; use it for the next starts.
+/// EXEC flag: the binary is the one that is already running. Use it for future restarts.
 inline constexpr std::uint16_t kInUse = 1;
-/// EXEC: what the new program writes the old one can read.
+/// EXEC flag: the old binary can read the state that the new one writes.
 inline constexpr std::uint16_t kSameFormats = 4;
-/// The name EXEC's descriptor has on its way; it is not kept under it.
+/// Name of the descriptor attached to EXEC. This name and the next two are used only in transit;
+/// the supervisor does not keep descriptors under them.
 inline constexpr std::string_view kProgramName = "program";
-/// The name HAND_OVER's descriptor has on its way.
+/// Name of the descriptor attached to HANDOVER.
 inline constexpr std::string_view kOrderName = "hand-over";
-/// The name RENEW's descriptor has on its way.
+/// Name of the descriptor attached to REEXEC.
 inline constexpr std::string_view kRenewalName = "renewal";
 
-/// HELLO: a service manager starts another supervisor, and a new daemon, if this one dies.
+/// HELLO flag: a service manager restarts both processes if the supervisor exits.
 inline constexpr std::uint16_t kManaged = 1;
 
 struct Message {
@@ -142,30 +158,31 @@ struct Message {
   std::uint64_t value = 0;
   std::uint64_t more = 0;
   std::string name{};
-  process::Descriptor fd{};                  ///< received ones only; close-on-exec
-  std::uint16_t version = kProtocolVersion;  ///< the sender's; ignored when sending
+  process::Descriptor fd{};                  ///< Set only in received messages. Close-on-exec.
+  std::uint16_t version = kProtocolVersion;  ///< The sender's version. Ignored when sending.
 };
 
-/// A descriptor with the name under which it is kept.
+/// A kept descriptor and its name.
 struct KeptDescriptor {
   std::string name;
   process::Descriptor fd;
 };
 
-/// 1 to kNameMax letters, digits, '.', '_' and '-' (systemd forbids ':' and control characters).
+/// A valid name consists of 1 to kMaxNameSize letters, digits, '.', '_' and '-'. systemd forbids
+/// ':' and control characters.
 [[nodiscard]] bool is_valid_name(std::string_view name) noexcept;
 
-/// "client-<n>". The session area knows a connection's descriptor by its n.
+/// Returns "client-<n>". The session area identifies a connection's descriptor by n.
 [[nodiscard]] std::string client_name(std::uint64_t n);
-/// The n of such a name; nothing if it is of another kind.
+/// The inverse of client_name(). Returns nullopt for any other name.
 [[nodiscard]] std::optional<std::uint64_t> client_number(std::string_view name) noexcept;
 
-/// True for the types that come with a descriptor.
+/// Returns true if messages of this type have a descriptor attached.
 [[nodiscard]] bool carries_descriptor(MessageType type) noexcept;
 
-/// kJournalFailed, of a wait status.
+/// Returns true if the process exited with status kJournalFailed.
 [[nodiscard]] bool is_journal_failure(int wait_status) noexcept;
-/// "exit status 1", "signal 9": what a wait status says.
+/// Formats a wait status, for example as "exit status 1" or "signal 9".
 [[nodiscard]] std::string describe_status(int wait_status);
 
 }  // namespace vxs::supervisor

@@ -1,4 +1,4 @@
-// The command line of vxenstored-supervise.
+// Command-line parsing for vxenstored-supervise.
 #pragma once
 
 #include <string>
@@ -14,14 +14,14 @@ struct CommandLine {
   bool syslog = false;
 };
 
-/// What to print instead, with a newline at its end, and the exit status: 0 (--help, --version) or
-/// 2.
+/// Tells the caller to print `text`, which ends with a newline, and exit. The exit code is 0 for
+/// --help and --version, and 2 for a usage error.
 struct UsageEnd {
   int exit_code = 0;
   std::string text;
 };
 
-/// Options end at "--" or at the first word that is none.
+/// Option parsing stops at "--" or at the first argument that is not an option.
 [[nodiscard]] tl::expected<CommandLine, UsageEnd> parse_command_line(int argc, char** argv);
 
 }  // namespace vxs::supervisor

@@ -14,7 +14,8 @@ void Programs::take_argument(std::string word) {
 
 void Programs::take_exec(Message& message) {
   auto words = std::exchange(words_, {});
-  // The daemon that ends now is started again then, and sees that the new program was not tried.
+  // If the request is invalid, the current binary is restarted when the daemon exits. It then
+  // detects that the new binary was never started.
   if (!message.fd || words.empty() || previous_) {
     spdlog::error("supervisor: an order to start another program is not complete");
     return;

@@ -1,4 +1,5 @@
-// The program that the supervisor starts as the daemon. A live update changes it.
+// Selects the binary that the supervisor starts as the daemon. The selection changes in a live
+// update.
 #pragma once
 
 #include <chrono>
@@ -18,51 +19,54 @@ struct Program {
   std::vector<std::string> arguments;
 };
 
-/// During a live update there are two programs: the new one is on trial, and if it does not take
-/// over in time, the old one comes back (message.hh has the sequence). One thread.
+/// During a live update the new binary runs on trial and the old one is retained, so that the
+/// supervisor can roll back if the new one does not take over in time. message.hh describes the
+/// sequence. Not thread-safe.
 class Programs {
  public:
   using Clock = std::chrono::steady_clock;
 
   explicit Programs(Program first) : current_(std::move(first)) {}
 
-  /// The program that the next start runs, and the flags of its START.
+  /// The program to run at the next start, and the flags for its START message.
   [[nodiscard]] const Program& current() const noexcept { return current_; }
   [[nodiscard]] std::uint16_t start_flags() const noexcept { return start_flags_; }
 
-  // --- what the daemon says --------------------------------------------------
-  void begin() { words_.clear(); }  ///< it was started
+  // --- Messages from the daemon ----------------------------------------------
+  void begin() { words_.clear(); }  ///< Call this whenever a daemon is started.
   void take_argument(std::string word);
   void take_exec(Message& message);
-  /// The daemon goes on after EXEC: it was told too late that the order arrived, and gave it up.
+  /// Cancels the update requested by EXEC. A daemon that keeps running after EXEC has timed out
+  /// while sending it and has abandoned the update.
   void drop_order() noexcept { next_.reset(); }
-  /// The new program changes the state from now on.
+  /// Handles TAKEN_OVER: the new binary is about to modify the state.
   void taken_over();
-  /// The new program is kept.
+  /// Commits to the current binary and discards the rollback state.
   void end_trial() noexcept;
 
-  // --- a daemon has ended ----------------------------------------------------
-  /// It named another program.
+  // --- After the daemon has exited -------------------------------------------
+  /// Returns true if the daemon requested a live update before it exited.
   [[nodiscard]] bool has_order() const noexcept { return next_.has_value(); }
   void begin_trial();
   [[nodiscard]] bool is_on_trial() const noexcept { return previous_.has_value(); }
-  /// The new program ended, with this wait status. REQUIRES is_on_trial().
+  /// Reverts to the old binary after the new one exited with wait status `status`. Requires
+  /// is_on_trial().
   void go_back(int status);
 
   [[nodiscard]] std::optional<Clock::time_point> trial_until() const noexcept {
     return trial_until_;
   }
-  /// True once, when the new program is not ready in time.
+  /// Returns true, only once, if the new binary has missed its deadline.
   [[nodiscard]] bool check_time(Clock::time_point now);
 
  private:
   Program current_;
   std::uint16_t start_flags_ = 0;
-  std::vector<std::string> words_;   ///< ARGUMENTs that wait for their EXEC
-  std::optional<Program> next_;      ///< named by EXEC
-  std::optional<Program> previous_;  ///< while current_ is on trial
+  std::vector<std::string> words_;   ///< ARGUMENT values for the next EXEC.
+  std::optional<Program> next_;      ///< Requested by EXEC.
+  std::optional<Program> previous_;  ///< Set while current_ is on trial.
   std::chrono::microseconds patience_{0};
-  bool same_formats_ = false;  ///< the old program can read what the new one writes
+  bool same_formats_ = false;  ///< The old binary can read the state that the new one writes.
   std::optional<Clock::time_point> trial_until_;
   bool timed_out_ = false;
 };

@@ -26,7 +26,7 @@ namespace {
 
 constexpr int kFirstPassed = 3;  // SD_LISTEN_FDS_START
 
-/// A variable's value, which is taken out of the environment.
+/// Removes a variable from the environment and returns its value, or "" if it was unset.
 std::string take(const char* name) {
   const char* value = std::getenv(name);
   std::string taken = value ? value : "";
@@ -43,7 +43,7 @@ std::optional<std::uint64_t> number(std::string_view text) {
 
 bool is_us(const std::string& pid) { return pid.empty() || number(pid) == ::getpid(); }
 
-/// 0, or an errno.
+/// Returns 0 on success, or an errno value.
 int send_datagram(int socket, const std::string& text, int fd) {
   iovec part{const_cast<char*>(text.data()), text.size()};
   alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int))> control{};
@@ -96,7 +96,7 @@ void ServiceManager::take_passed(std::vector<KeptDescriptor>& passed) {
     const std::string name(left.substr(0, left.find(':')));
     left.remove_prefix(std::min(name.size() + 1, left.size()));
     const int fd = kFirstPassed + static_cast<int>(i);
-    if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) return;  // there are fewer than was said
+    if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) return;  // LISTEN_FDS was too large.
     process::Descriptor owned(fd);
     if (!is_valid_name(name) || stored_.count(name) != 0) {
       spdlog::warn("supervisor: closing descriptor {} that was passed under a name of no use", fd);
@@ -144,10 +144,10 @@ bool ServiceManager::connect() {
   auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + address_.size() + 1);
   if (address_.front() == '@') {
     un.sun_path[0] = '\0';
-    --size;  // a name of the abstract namespace is counted, not terminated
+    --size;  // Abstract names are not NUL-terminated.
   }
   process::Descriptor socket(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  // Connected, since only then poll() says when the manager's queue has room again.
+  // poll() reports free space in the service manager's queue only for a connected socket.
   if (!socket || ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&un), size) != 0) {
     return false;
   }
@@ -166,7 +166,7 @@ void ServiceManager::send_pending(const FindDescriptor& find) {
       error = send_datagram(socket_.get(), "FDSTOREREMOVE=1\nFDNAME=" + order.text, -1);
     } else {
       const int fd = find(order.text);
-      if (fd < 0 || stored_.count(order.text) != 0) continue;  // released, or stored twice
+      if (fd < 0 || stored_.count(order.text) != 0) continue;  // Already released or stored.
       error = send_datagram(socket_.get(), "FDSTORE=1\nFDNAME=" + order.text + "\nFDPOLL=0", fd);
       if (error == 0) stored_.insert(order.text);
     }
@@ -200,7 +200,7 @@ bool ServiceManager::send_all(const FindDescriptor& find, std::chrono::milliseco
   for (send_pending(find); has_pending(); send_pending(find)) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - Clock::now());
     if (left.count() <= 0) return false;
-    // Without a socket, too, it is worth another try in a moment.
+    // If the socket is not connected, this sleeps briefly before the next attempt.
     pollfd writable{fd(), POLLOUT, 0};
     (void)::poll(&writable, 1, static_cast<int>(std::min<std::int64_t>(left.count(), 100)));
   }

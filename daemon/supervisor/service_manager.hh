@@ -1,4 +1,4 @@
-// systemd's side of the supervisor, without libsystemd: sd_notify(3) and the descriptor store.
+// systemd integration without libsystemd: sd_notify(3) messages and the file descriptor store.
 #pragma once
 
 #include <chrono>
@@ -13,75 +13,80 @@
 
 namespace vxs::supervisor {
 
-/// Most units that start us (those of the distributions, for xenstored) have neither a descriptor
-/// store nor Restart=, and a manager does not tell a service which of the two it has: systemd has
-/// FDSTORE= since version 254, and for Restart= nothing. So the unit says that it has both.
+/// A unit sets this variable to 1 to declare that it has both a descriptor store and Restart=. Most
+/// units that start vxenstored (the distributions' xenstored units) have neither, and a service
+/// cannot detect them: systemd exports FDSTORE= only since version 254, and exports nothing for
+/// Restart=.
 inline constexpr const char* kManagedVariable = "VXENSTORED_MANAGED";
 
-/// Speaks to the service manager through a socket that never blocks: what it does not take is
-/// queued, in order, and is never more than a few messages per descriptor. Without NOTIFY_SOCKET
-/// nothing happens. One thread.
+/// Sends notifications to the service manager over a non-blocking socket. Messages that cannot be
+/// sent immediately are queued in order. The queue is bounded by a few messages per descriptor.
+/// Nothing is sent if NOTIFY_SOCKET is unset. Not thread-safe.
 class ServiceManager {
  public:
-  /// Reads NOTIFY_SOCKET, WATCHDOG_USEC and LISTEN_FDS with their companions, and kManagedVariable,
-  /// and takes them out of the environment. What the store held comes back in `passed`: valid,
-  /// unique names only, anything else is closed and removed from the store. Call it before any
-  /// thread is started.
+  /// Reads NOTIFY_SOCKET, WATCHDOG_USEC, LISTEN_FDS, their related variables and kManagedVariable,
+  /// and removes them from the environment. Descriptors from the store are returned in `passed`.
+  /// Those with an invalid or duplicate name are closed. Call this before starting any threads.
   [[nodiscard]] static ServiceManager from_environment(std::vector<KeptDescriptor>& passed);
-  /// "NAME=VALUE" for the environment of the program that this process becomes, so that its
-  /// from_environment() goes on with the same manager. REQUIRES !has_pending().
+  /// Returns the "NAME=VALUE" entries that from_environment() needs to reconnect to the same
+  /// service manager after a re-exec. Requires !has_pending().
   [[nodiscard]] std::vector<std::string> variables() const;
 
   [[nodiscard]] bool active() const noexcept { return !address_.empty(); }
-  /// The service manager keeps descriptors, and starts this process again when it dies.
+  /// Returns true if the service manager stores descriptors and restarts this process when it
+  /// exits.
   [[nodiscard]] bool restarts_us() const noexcept { return active() && restarts_us_; }
-  /// WatchdogSec=; zero: off.
+  /// Returns the WatchdogSec= interval, or zero if the watchdog is disabled.
   [[nodiscard]] std::chrono::microseconds watchdog() const noexcept { return watchdog_; }
 
-  /// "READY=1", "STOPPING=1". One that waits already is not queued again.
+  /// Queues a state such as "READY=1" or "STOPPING=1", unless it is already queued.
   void say(const std::string& state);
-  /// Like say(), but at once, for a process that is no supervisor. False: it was not delivered.
+  /// Like notify(), but blocks for up to 100 ms to send the message, for use outside the
+  /// supervisor's loop. Returns false if it was not delivered.
   bool tell(const std::string& state);
-  /// Says "WATCHDOG=1" if half of watchdog() is over since the last time.
+  /// Queues "WATCHDOG=1" if half of the watchdog interval has passed since the last heartbeat.
   void say_alive(std::chrono::steady_clock::time_point now);
-  /// When that is to be called next; nothing: never.
+  /// Returns when heartbeat() is next due, or nullopt if the watchdog is disabled.
   [[nodiscard]] std::optional<std::chrono::steady_clock::time_point> next_alive() const noexcept {
     if (watchdog_.count() == 0) return std::nullopt;
     return next_alive_;
   }
-  /// FDSTORE=1 with FDPOLL=0: otherwise the manager drops a descriptor whose other end hung up, and
-  /// the daemon would never learn that it did. Does nothing unless restarts_us().
+  /// Queues FDSTORE=1 for a descriptor. FDPOLL=0 is included, because the service manager would
+  /// otherwise drop a descriptor whose peer has hung up, and the daemon would never see the
+  /// disconnection. Does nothing unless is_managed().
   void store(const std::string& name);
-  /// FDSTOREREMOVE=1, if it is in the store.
+  /// Queues FDSTOREREMOVE=1 if the descriptor is in the store.
   void remove(const std::string& name);
-  /// The program that this process was before has stored it.
+  /// Records that the descriptor was already stored before a re-exec.
   void note_stored(const std::string& name) {
     if (restarts_us()) stored_.insert(name);
   }
 
-  /// The socket, for when has_pending(): wants to become writable. -1: call again in a while.
+  /// Returns the socket to poll for writability while has_pending(). Returns -1 if it is not
+  /// connected, in which case send_pending() should be retried later.
   [[nodiscard]] int fd() const noexcept { return socket_.get(); }
   [[nodiscard]] bool has_pending() const noexcept { return !queue_.empty(); }
-  /// Connects if need be (a manager may be away for a moment) and sends what is taken.
+  /// Sends as many queued messages as possible. Reconnects if necessary, because the service
+  /// manager can be briefly unavailable.
   void send_pending(const FindDescriptor& find);
-  /// The same until nothing is pending, or so much time is over: false then.
+  /// Blocks until the queue is empty. Returns false if `timeout` expires first.
   [[nodiscard]] bool send_all(const FindDescriptor& find, std::chrono::milliseconds patience);
 
  private:
   struct Order {
     enum class Kind : std::uint8_t { kSay, kStore, kRemove } kind;
-    std::string text;  ///< the state, or the name
+    std::string text;  ///< The state string or the descriptor name.
   };
   void take_passed(std::vector<KeptDescriptor>& passed);
   bool connect();
 
-  std::string address_;  ///< a path, or '@' and a name of the abstract namespace
+  std::string address_;  ///< A path, or '@' followed by a name in the abstract namespace.
   bool restarts_us_ = false;
   std::chrono::microseconds watchdog_{0};
   std::chrono::steady_clock::time_point next_alive_{};
   process::Descriptor socket_;
   std::deque<Order> queue_;
-  std::set<std::string> stored_;  ///< names the manager's store holds
+  std::set<std::string> stored_;  ///< Names in the service manager's descriptor store.
 };
 
 }  // namespace vxs::supervisor

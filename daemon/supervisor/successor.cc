@@ -24,15 +24,16 @@ std::vector<std::string> environment_with(const std::string& variable) {
   return result;
 }
 
-/// An errno, or 0. The new process has `channel`, no signal blocked, and none ignored of those that
-/// the daemon may ignore.
+/// Returns 0 on success, or an errno value. The new process inherits `channel` and starts with an
+/// empty signal mask and default signal dispositions.
 int spawn_process(pid_t& pid, const std::string& path, int channel,
                   std::vector<std::string> arguments, std::vector<std::string> environment) {
   posix_spawn_file_actions_t actions;
   posix_spawnattr_t attributes;
   ::posix_spawn_file_actions_init(&actions);
   ::posix_spawnattr_init(&attributes);
-  ::posix_spawn_file_actions_adddup2(&actions, channel, channel);  // that is: kept over exec
+  // Duplicating a descriptor onto itself clears close-on-exec.
+  ::posix_spawn_file_actions_adddup2(&actions, channel, channel);
   sigset_t none;
   sigset_t all;
   ::sigemptyset(&none);

@@ -1,4 +1,4 @@
-// Starts another supervisor after the first one died.
+// Lets the daemon start a replacement supervisor when the current one exits.
 #pragma once
 
 #include <sys/types.h>
@@ -10,18 +10,19 @@
 
 namespace vxs::supervisor {
 
-/// Everything that is needed to start a supervisor like the first: its program, held open, and its
-/// command line. One thread.
+/// Holds the supervisor's executable open and stores its command line, so that an identical
+/// supervisor can be started later. Not thread-safe.
 class Successor {
  public:
-  /// Until look_at(), spawn() fails.
+  /// spawn() fails until capture() has been called.
   Successor() = default;
-  /// The next one is to be like this living supervisor. None is, if it cannot be looked at.
+  /// Records the executable and command line of a running supervisor. If they cannot be read from
+  /// /proc, spawn() fails.
   void look_at(pid_t supervisor);
 
-  /// Starts it as a child of this process with VXENSTORED_SUPERVISOR_ADOPT in its environment, and
-  /// returns our end of the socket pair. None if that fails, after a line in the log. Reaps the one
-  /// it started before.
+  /// Starts a supervisor as a child of this process, with VXENSTORED_SUPERVISOR_ADOPT in its
+  /// environment, and returns the daemon's end of the channel. Returns an empty descriptor on
+  /// failure, and logs any system call error. Also reaps the previously spawned supervisor.
   [[nodiscard]] process::Descriptor spawn();
 
  private:

@@ -29,8 +29,8 @@ constexpr auto kServedWell = 1s;
 constexpr auto kHousekeeping = 5s;
 constexpr int kRestMs = 100;
 constexpr int kMessagesPerPass = 64;
-/// Descriptors left for the daemon's own files and ours: it has the same limit, and must have room
-/// for all that is kept.
+/// Descriptors reserved for files that the daemon and the supervisor open themselves. The daemon
+/// has the same RLIMIT_NOFILE and must be able to receive every kept descriptor.
 constexpr std::uint64_t kReserve = 256;
 
 constexpr int kForwarded[] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2};
@@ -45,7 +45,8 @@ process::StartResult<process::Descriptor> open_signals() {
   return fd;
 }
 
-/// True for the daemon of a supervisor that was this process.
+/// Returns true if `pid` is a child of this process. An adopted daemon is a child only after a
+/// re-exec.
 bool is_our_child(pid_t pid) {
   siginfo_t unused{};
   return ::waitid(P_PID, static_cast<id_t>(pid), &unused, WEXITED | WNOHANG | WNOWAIT) == 0;
@@ -71,7 +72,7 @@ std::string crash_cause(std::optional<int> wait_status) {
 
 }  // namespace
 
-// --- beginning ---------------------------------------------------------------
+// --- Start-up ----------------------------------------------------------------
 
 process::StartResult<int> run(const Options& options) {
   const char* adopted_by = std::getenv(kAdoptVariable);
@@ -136,12 +137,13 @@ process::StartResult<void> Supervisor::adopt(int channel) {
 int Supervisor::run() {
   if (!child_) start_child();
   while (!exit_code_) wait();
-  // What the manager was not told in time it is told now; it holds the rest anyway.
+  // Make a final attempt to send the queued notifications. Descriptors that are already in the
+  // service manager's store remain there.
   manager_.send_pending([this](const std::string& name) { return kept_.find(name); });
   return *exit_code_;
 }
 
-// --- the daemon --------------------------------------------------------------
+// --- Daemon lifecycle --------------------------------------------------------
 
 void Supervisor::start_child() {
   restart_at_.reset();
@@ -244,7 +246,7 @@ void Supervisor::handle(Message& message) {
       return programs_.take_exec(message);
     case MessageType::kTakenOver:
       return programs_.taken_over();
-    default:  // kAlive needs no more; a later version's message is not for us
+    default:  // kAlive only resets the watchdog. Unknown types from later versions are ignored.
       return;
   }
 }
@@ -258,7 +260,7 @@ void Supervisor::child_is_ready(std::uint64_t room) {
   heard_child();
   if (std::exchange(owes_hangup_, false)) child_.signal(SIGHUP);
   if (!std::exchange(ever_ready_, true)) tell_ready();
-  if (stopping_) child_.signal(SIGTERM);  // that waited for this
+  if (stopping_) child_.signal(SIGTERM);  // Deliver the deferred shutdown request.
 }
 
 void Supervisor::tell_ready() {
@@ -268,7 +270,7 @@ void Supervisor::tell_ready() {
 
 void Supervisor::heard_child() {
   auto patience = is_ready() ? options_.watchdog : ever_ready_ ? options_.start_timeout : 0ms;
-  // A daemon that ends waits for disks, and says nothing meanwhile.
+  // During shutdown the daemon waits for disk I/O without sending heartbeats.
   if (ending_ && patience != 0ms) patience = std::max(patience, options_.start_timeout);
   watchdog_.heard(patience);
 }
@@ -276,7 +278,7 @@ void Supervisor::heard_child() {
 void Supervisor::handle_end() {
   const pid_t pid = child_.pid();
   const auto known_status = child_.reap();
-  // What it had sent counts, also what was not read yet: it may be an order.
+  // Process the remaining messages first, because they may include EXEC or HANDOVER.
   while (channel_) {
     Message message;
     const auto received = channel_.receive(message);
@@ -288,7 +290,7 @@ void Supervisor::handle_end() {
   watchdog_.end();
   renewal_.reset();
   kept_.claim_all();
-  // Nobody tells how an adopted daemon ended.
+  // The wait status of an adopted daemon is not available.
   const int status = known_status.value_or(stopping_ ? 0 : SIGKILL);
   if (hand_over_ && !stopping_) return hand_over();
   if (hand_over_) remove_prepared(*hand_over_);
@@ -303,7 +305,8 @@ void Supervisor::handle_end() {
     return;
   }
   if (programs_.is_on_trial()) return end_trial(status);
-  // Another daemon serves already (process/second_start.hh): whoever waits for this one goes on.
+  // Another instance is already running (process/second_start.hh). Report readiness so that the
+  // service manager or parent process stops waiting.
   if (status == 0 && !ever_ready_ && !stopping_) tell_ready();
   const bool goes_on = must_go_on() || is_journal_failure(status);
   if (status != 0 && goes_on) record_crash(known_status);
@@ -355,7 +358,7 @@ void Supervisor::release(const std::string& name) {
   if (kept_.release(name)) acceptor_.try_again();
 }
 
-// --- time --------------------------------------------------------------------
+// --- Timers and main loop ----------------------------------------------------
 
 void Supervisor::check_times(Clock::time_point now) {
   if (const int signal = watchdog_.due_signal(now); signal != 0) {
@@ -364,7 +367,7 @@ void Supervisor::check_times(Clock::time_point now) {
     child_.signal(signal);
   }
   if (programs_.check_time(now)) {
-    if (!child_) return end_trial(previous_status_);  // it could not even be forked
+    if (!child_) return end_trial(previous_status_);  // The new binary could not be forked.
     child_.signal(SIGKILL);
   }
   acceptor_.check_time(now);
@@ -382,20 +385,21 @@ int Supervisor::poll_timeout(Clock::time_point now) const {
                                    programs_.trial_until(), manager_.next_alive()}) {
     if (deadline) next = std::min(next, *deadline);
   }
-  // Rounded up, because waking a moment too early would be waking for nothing, many times.
+  // Round up, because waking just before the deadline would cause a busy loop.
   const auto left = std::chrono::ceil<std::chrono::milliseconds>(next - now);
   return static_cast<int>(std::max(left, 0ms).count());
 }
 
-/// One pass: waits for anything, then does it. Whatever a dead daemon said comes before its end.
+/// Runs one loop iteration. Messages from the daemon are always handled before its exit.
 void Supervisor::wait() {
-  // The service manager first, so that it keeps what the daemon gets.
+  // Send to the service manager first, so that it stores each descriptor before the daemon receives
+  // it.
   manager_.send_pending([this](const std::string& name) { return kept_.find(name); });
   channel_.send_pending([this](const std::string& name) {
     VXS_CRASH_POINT("supervisor-handing");
     return kept_.find(name);
   });
-  // Both have to know every client by then.
+  // Re-exec only when both the daemon and the service manager have received every client.
   if (renewal_ && !channel_.has_pending() && !manager_.has_pending()) renew();
 
   std::vector<pollfd> watched{
@@ -408,14 +412,14 @@ void Supervisor::wait() {
     for (const int fd : kept_.listeners()) watched.push_back({fd, POLLIN, 0});
   }
   if (::poll(watched.data(), watched.size(), poll_timeout(Clock::now())) < 0) {
-    if (errno != EINTR) (void)::poll(nullptr, 0, kRestMs);  // whatever it is, without spinning
+    if (errno != EINTR) (void)::poll(nullptr, 0, kRestMs);  // Avoid spinning on a persistent error.
     return;
   }
-  // Messages first, because a signal is passed on only to a daemon that said READY.
+  // Handle messages first, because signals are forwarded only after READY.
   if (watched[2].revents != 0) receive();
   if (watched[0].revents != 0) handle_signal();
   if (watched[1].revents != 0) handle_end();
-  // A listener may have been released just now.
+  // The handlers above may have released a listener.
   const auto still = kept_.listeners();
   for (auto at = watched.begin() + static_cast<std::ptrdiff_t>(first_listener); at != watched.end();
        ++at) {

@@ -1,5 +1,5 @@
-// Keeps the daemon's descriptors, accepts for it, and starts it again (docs/architecture.md,
-// "Supervisor").
+// The supervisor keeps the daemon's descriptors open, accepts clients on its behalf, and restarts
+// it after a crash. See docs/architecture.md, "Supervisor".
 #pragma once
 
 #include <chrono>
@@ -24,53 +24,57 @@
 namespace vxs::supervisor {
 
 struct Options {
-  /// The daemon's program and arguments; it stays in the foreground.
+  /// The daemon's command line. The daemon must stay in the foreground.
   std::vector<std::string> command;
-  /// What is run, if it is not what command[0] names: "/proc/self/exe" for a daemon of this binary.
+  /// The executable to run instead of command[0], if not empty. The built-in supervisor uses
+  /// "/proc/self/exe".
   std::string binary;
-  /// The first restart is immediate, the next ones after 10 ms, 20 ms … up to this; from the
-  /// beginning again once a daemon has been ready for a second.
+  /// Maximum delay before a restart. The first restart is immediate, and the delay then doubles
+  /// from 10 ms. It is reset once a daemon has been ready for one second.
   std::chrono::milliseconds backoff_max{5000};
-  /// A daemon that says nothing for so long gets SIGABRT, two seconds later SIGKILL. Zero: the
-  /// service manager's interval (WatchdogSec=), off without one.
+  /// A daemon that sends no message for this long receives SIGABRT, and SIGKILL two seconds later.
+  /// Zero selects the service manager's interval (WatchdogSec=), or disables the watchdog if there
+  /// is none.
   std::chrono::milliseconds watchdog{0};
-  /// The same for a restarted daemon until it is ready, and for a daemon that stops. The caller
-  /// watches the first start.
+  /// The watchdog timeout for a restarted daemon that is not ready yet, and for a daemon that is
+  /// shutting down. It does not apply to the first start, which the caller monitors.
   std::chrono::milliseconds start_timeout{300'000};
-  /// Descriptors that another program left to this process (hot swap). run() owns and keeps them.
-  /// If there are any, the daemon is started again even if it fails before it is ever ready,
-  /// because their clients would be lost.
+  /// Descriptors inherited from another daemon in a hot swap. run() takes ownership of them. If
+  /// there are any, the daemon is restarted even if it fails before it is first ready, because
+  /// existing clients would otherwise be disconnected.
   std::vector<std::pair<std::string, int>> inherited;
-  /// Called once, when the first daemon is ready, or ends with status 0 because another one serves
-  /// already: for the parent of the daemon form, which waits.
+  /// Called once, when the first daemon is ready or exits with status 0 because another instance is
+  /// already running. In daemon mode this releases the waiting parent process.
   std::function<void()> on_ready;
 };
 
-/// Runs until the daemon has ended for good. Returns the exit status for this process: the
-/// daemon's, 128 + n if it died of signal n, or 0 if it died of the signal that was to stop it.
+/// Supervises the daemon until it exits permanently. Returns the exit status for this process: the
+/// daemon's exit status, 128 + n if it was killed by signal n, or 0 if it was killed by the SIGTERM
+/// or SIGINT that requested the shutdown.
 ///
-/// The daemon has ended for good after exit status 0, SIGTERM, SIGINT or STOPPING, and when it
-/// fails before the first READY and nothing was inherited. In every other case it is started again,
-/// with all descriptors. If it is killed while it stops, it is started again to finish that, three
-/// times at most. The first SIGTERM or SIGINT waits until the daemon is ready. After EXEC the
-/// program that the daemon named follows, and if that one does not take over, the old one again
-/// (message.hh).
+/// An exit is permanent if the status is 0, if it follows SIGTERM, SIGINT or STOPPING, or if the
+/// daemon fails before the first READY and no descriptors were inherited. Otherwise the daemon is
+/// restarted with all kept descriptors. A daemon that is killed during shutdown is restarted up to
+/// three times to complete the shutdown. The first SIGTERM or SIGINT is deferred until the daemon
+/// is ready. After EXEC the requested binary is started, with a rollback to the old one if it fails
+/// to take over (see message.hh).
 ///
-/// Call it in a process that may be forked, with signals as prepare_signals() leaves them and
-/// before any thread is started, except for the one that logs, with all signals blocked. It takes
-/// over the signals TERM, INT, HUP, USR1 and USR2, the soft limit of descriptors, and the variables
-/// of the service manager. Errors (nothing was started then): no such binary, system calls.
+/// The calling process must be safe to fork, with signals set up by prepare_signals(). No threads
+/// may be running except the logging thread, which must have all signals blocked. This function
+/// takes control of SIGTERM, SIGINT, SIGHUP, SIGUSR1 and SIGUSR2, raises the soft descriptor limit,
+/// and consumes the service manager's environment variables. It fails without starting anything if
+/// the binary is not found or a system call fails.
 [[nodiscard]] process::StartResult<int> run(const Options& options);
 
-/// One thread. What it does from day to day is in supervisor.cc, in the order in which it happens.
-/// How it ends is in supervisor_stop.cc.
+/// Implements run(). Normal operation is in supervisor.cc. Shutdown, hot swap and re-exec are in
+/// supervisor_stop.cc. Not thread-safe.
 class Supervisor {
  public:
-  /// `most_kept`: descriptors that can be kept.
+  /// `max_descriptors` limits the number of kept descriptors.
   Supervisor(const Options& options, Binary binary, process::Descriptor signals,
              std::size_t most_kept);
-  /// Goes on for a supervisor that died: its daemon started this process, is at the other end of
-  /// `channel`, and tells what there is to keep. Errors: system calls.
+  /// Replaces a previous supervisor. The running daemon is at the other end of `channel` and
+  /// resends the descriptors to keep. Fails if a system call fails.
   process::StartResult<void> adopt(int channel);
   [[nodiscard]] int run();
 
@@ -78,7 +82,7 @@ class Supervisor {
   using Clock = std::chrono::steady_clock;
   using Deadline = std::optional<Clock::time_point>;
 
-  /// There are clients to lose: a daemon that ends with an error is started again.
+  /// Returns true if clients may be connected, in which case a failed daemon must be restarted.
   [[nodiscard]] bool must_go_on() const noexcept {
     return ever_ready_ || !options_.inherited.empty();
   }
@@ -93,7 +97,7 @@ class Supervisor {
   void handle_end();
   /// Updates the crash record next to the socket. `status` is the wait status, if it is known.
   void record_crash(std::optional<int> status) const;
-  /// The new program of a live update ended, with this wait status.
+  /// Rolls back a live update whose new binary exited with wait status `status`.
   void end_trial(int status);
   void retry_now();
   void retry_later();
@@ -103,7 +107,7 @@ class Supervisor {
   [[nodiscard]] int poll_timeout(Clock::time_point now) const;
   void wait();
 
-  // supervisor_stop.cc
+  // Defined in supervisor_stop.cc.
   void handle_signal();
   void handle_stop(int number);
   void stop();
@@ -111,8 +115,8 @@ class Supervisor {
   [[nodiscard]] bool may_retry() noexcept;
   void hold(bool held);
   void hand_over();
-  /// Becomes the program that was installed in the place of this one, if there is one, and goes on
-  /// with the daemon as after adopt().
+  /// If a new supervisor binary has been installed, executes it. The new supervisor then adopts the
+  /// running daemon.
   void renew();
 
   Options options_;
@@ -123,24 +127,24 @@ class Supervisor {
   Acceptor acceptor_;
   Programs programs_;
 
-  // The daemon.
+  // State of the current daemon process.
   Child child_;
   Channel channel_;
   Watchdog watchdog_;
-  Deadline ready_since_;  ///< none: it is not ready
-  bool ending_ = false;   ///< of its own accord or because it was told to
+  Deadline ready_since_;  ///< Unset while the daemon is not ready.
+  bool ending_ = false;   ///< The daemon has sent STOPPING.
   std::uint64_t starts_ = 0;
-  int previous_status_ = 0;  ///< how the daemon before ended
+  int previous_status_ = 0;  ///< Wait status of the previous daemon.
   Deadline restart_at_;
-  std::chrono::milliseconds backoff_{0};  ///< before the next restart
+  std::chrono::milliseconds backoff_{0};  ///< Delay before the next restart.
 
-  bool ever_ready_ = false;   ///< a daemon was
-  bool owes_hangup_ = false;  ///< SIGHUP came before the daemon was ready
-  bool stopping_ = false;     ///< the next end is the last, if the daemon is not killed
+  bool ever_ready_ = false;   ///< At least one daemon has become ready.
+  bool owes_hangup_ = false;  ///< SIGHUP arrived before the daemon was ready.
+  bool stopping_ = false;     ///< The daemon's next exit is final, unless it is killed.
   int deaths_in_stop_ = 0;
-  std::optional<HandOver> hand_over_;  ///< what to become when the daemon has ended
-  bool order_lost_ = false;            ///< HAND_OVER came, and cannot be read
-  process::Descriptor renewal_;        ///< of RENEW
+  std::optional<HandOver> hand_over_;  ///< Executed when the daemon exits.
+  bool order_lost_ = false;            ///< HANDOVER was received but could not be parsed.
+  process::Descriptor renewal_;        ///< Received with REEXEC.
   std::optional<int> exit_code_;
   Clock::time_point housekeeping_at_;
 };

@@ -1,7 +1,7 @@
-// How daemon and supervisor end together. Only a daemon can save what guests have on their way: it
-// may finish what it does, and if it is killed before, another one is started to save it. A hot
-// swap is an end, too: the supervisor becomes another program (hand_over.hh). So is a renewal,
-// after which the daemon goes on.
+// Shutdown, hot swap (handover.hh) and re-exec of the supervisor.
+//
+// Only the daemon can save in-flight guest data. The supervisor therefore lets it complete its
+// shutdown, and starts another daemon to save the data if the first is killed.
 #include <poll.h>
 #include <signal.h>
 #include <spdlog/spdlog.h>
@@ -20,14 +20,14 @@ namespace vxs::supervisor {
 
 namespace {
 
-/// After two deaths at one record the daemon's history leaves it out, so a third one may succeed.
+/// The history skips a record after two crashes on that record, so a third attempt can succeed.
 constexpr int kDeathsInStop = 3;
-/// For a service manager that is busy, at a hot swap.
+/// How long a hot swap waits for a busy service manager.
 constexpr std::chrono::seconds kManagerPatience{2};
-/// No client is accepted meanwhile.
+/// Timeout for the --version check. No clients are accepted while it runs.
 constexpr int kVersionPatienceMs = 5000;
 
-/// True if `file --version` succeeds in time.
+/// Returns true if `file --version` succeeds before the timeout.
 bool tells_its_version(const std::string& file) {
   const auto binary = Binary::open(file);
   const auto pair = Channel::make_pair();
@@ -49,22 +49,25 @@ void Supervisor::handle_signal() {
       handle_stop(number);
       continue;
     }
-    // Each start ends with an error, and somebody has mended the configuration that it names.
+    // If every restart fails with an error status, SIGHUP probably means that the administrator has
+    // corrected the configuration file.
     if (number == SIGHUP && !is_ready() && ever_ready_ && WIFEXITED(previous_status_) &&
         WEXITSTATUS(previous_status_) != 0 && !is_journal_failure(previous_status_)) {
       spdlog::info("supervisor: the next daemon takes the configuration file as it is now");
       release(std::string(kConfigurationName));
     }
-    // Before the daemon is ready it may not handle signals yet, and they would kill it.
+    // A daemon that is not ready may not have installed its signal handlers, so the signal could
+    // kill it.
     if (is_ready()) {
       child_.signal(number);
     } else if (number == SIGHUP) {
-      owes_hangup_ = true;  // it may have read its configuration already
+      owes_hangup_ = true;  // The daemon may already have read the old configuration.
     }
   }
 }
 
-/// A daemon that is not ready would die of the signal, so only a second one is passed on.
+/// The signal would kill a daemon that is not ready, so the first one is deferred until READY. A
+/// second signal is forwarded immediately.
 void Supervisor::handle_stop(int number) {
   const bool waits = !is_ready() && !stopping_;
   stop();
@@ -83,20 +86,21 @@ void Supervisor::stop() {
   if (!std::exchange(stopping_, true)) manager_.say("STOPPING=1");
 }
 
-/// True if the daemon was killed, or was about to hand over to a program that nobody wants any
-/// more.
+/// Returns true if another daemon must be started to complete the shutdown, because this one was
+/// killed, had a journal failure, or was preparing a hot swap that the shutdown has cancelled.
 bool Supervisor::must_finish_stop(int status) {
   const bool was_cut_short =
       WIFSIGNALED(status) || is_journal_failure(status) || acceptor_.is_held();
   return stopping_ && must_go_on() && was_cut_short && !watchdog_.has_aborted() && may_retry();
 }
 
-/// Restarts have no limit, except to finish a stop.
+/// Returns true if another restart is allowed. Restarts are limited and counted only during
+/// shutdown.
 bool Supervisor::may_retry() noexcept { return !stopping_ || ++deaths_in_stop_ <= kDeathsInStop; }
 
-// --- hot swap ----------------------------------------------------------------
+// --- Hot swap ----------------------------------------------------------------
 
-/// After HELD nothing is kept that the daemon does not know.
+/// By the time the daemon receives HELD, it has been notified of every kept descriptor.
 void Supervisor::hold(bool held) {
   acceptor_.hold(held);
   if (!held) return;
@@ -109,7 +113,7 @@ void Supervisor::hold(bool held) {
   VXS_CRASH_POINT("supervisor-held");
 }
 
-/// The daemon ended, and left everything ready for another program.
+/// Executes the handover plan after the daemon has exited. Restarts the daemon if that fails.
 void Supervisor::hand_over() {
   const HandOver order = *std::exchange(hand_over_, std::nullopt);
   ready_since_.reset();
@@ -117,7 +121,9 @@ void Supervisor::hand_over() {
   spdlog::info("supervisor: becoming {}", order.file);
   VXS_CRASH_POINT("supervisor-becoming");
   if (manager_.active()) {
-    // The other program sends no WATCHDOG=1, and nobody else may hold its clients.
+    // Empty the descriptor store, because extra copies would keep connections open after the new
+    // program closes them. Also disable the watchdog, because that program does not send
+    // WATCHDOG=1.
     for (const auto& [name, fd] : kept_.all()) manager_.remove(name);
     manager_.say("WATCHDOG_USEC=0");
     if (!manager_.send_all(find_kept, kManagerPatience)) {
@@ -128,7 +134,7 @@ void Supervisor::hand_over() {
     }
     VXS_CRASH_POINT("supervisor-let-go");
   }
-  // Signals that come later are the other program's.
+  // Handle pending signals now. Later signals are delivered to the new program.
   handle_signal();
   const auto error =
       stopping_ ? process::StartError{"it is to stop first"} : become(order, find_kept);
@@ -143,13 +149,14 @@ void Supervisor::hand_over() {
   retry_later();
 }
 
-// --- renewal -----------------------------------------------------------------
+// --- Re-exec -----------------------------------------------------------------
 
 void Supervisor::renew() {
   const process::Descriptor channel = std::exchange(renewal_, {});
   const std::string file = installed_since();
   if (file.empty() || stopping_) return;
-  // A service manager ends the daemon with this process, and would start that file again and again.
+  // Check that the new binary runs. If it crashed after the exec, the service manager would
+  // terminate the daemon and then restart the broken binary in a loop.
   if (manager_.active() && !tells_its_version(file)) {
     return spdlog::error("supervisor: {} does not run here; going on as before", file);
   }

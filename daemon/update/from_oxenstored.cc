@@ -42,24 +42,27 @@ using namespace std::chrono_literals;
 struct ItsOption {
   std::string_view name;
   bool has_value;
-  bool is_ours;  ///< and means the same
+  bool is_ours;  ///< vxenstored has the same option with the same meaning.
 };
 constexpr std::array<ItsOption, 10> kItsOptions{{{"--no-fork", false, true},
                                                  {"--pid-file", true, true},
                                                  {"--config-file", true, false},
-                                                 {"-T", true, false},  // it writes no trace
+                                                 // oxenstored writes no trace file.
+                                                 {"-T", true, false},
                                                  {"--live", false, false},
                                                  {"--restart", false, false},
                                                  {"--no-domain-init", false, false},
                                                  {"--no-access-log", false, false},
                                                  {"--reraise-top-level", false, false},
                                                  {"--disable-socket", false, false}}};
-/// Every oxenstored that hands over begins its text with it.
+/// The header of the state dump. Every oxenstored binary that supports live update contains this
+/// string.
 constexpr std::string_view kDumpWords = "$xenstored-dump-format";
-/// `xenstore-control` asks once a second.
+/// `xenstore-control` repeats its request once a second.
 constexpr auto kRequesterAsks = 2s;
 
-/// The name of the socket that this process listens on; empty: of none, or one without a name.
+/// Returns the path of this process's listening socket, or an empty string if there is none or it
+/// is unnamed.
 std::string listening_socket() {
   std::error_code error;
   for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
@@ -74,12 +77,12 @@ std::string listening_socket() {
   return {};
 }
 
-// --- what it was configured to do --------------------------------------------
+// --- oxenstored configuration ------------------------------------------------
 
-/// The quotas that mean the same here.
+/// Maps an oxenstored quota to the equivalent vxenstored quota.
 struct SameQuota {
   std::string_view key;
-  std::uint32_t usual;  ///< what the file has as it is installed
+  std::uint32_t usual;  ///< The value in the oxenstored.conf that Xen installs.
   config::Quota quota;
 };
 constexpr std::array<SameQuota, 5> kSameQuotas{
@@ -96,7 +99,7 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(begin, text.find_last_not_of(kSpace) - begin + 1);
 }
 
-/// The last value of "key = value"; empty: there is none.
+/// Returns the value of the last "key = value" line for `key`, or an empty string.
 std::string_view value_of(std::string_view text, std::string_view key) {
   std::string_view found;
   while (!text.empty()) {
@@ -110,7 +113,8 @@ std::string_view value_of(std::string_view text, std::string_view key) {
   return found;
 }
 
-/// The path of a directory whose names do not fit into one reply of the protocol; empty: none.
+/// Returns the path of a directory whose listing exceeds the maximum payload size, or an empty
+/// string if there is none.
 std::string long_directory(const store::Tree& tree) {
   std::string found;
   tree.walk([&found](std::string_view path, const store::Node& node) {
@@ -120,7 +124,7 @@ std::string long_directory(const store::Tree& tree) {
   return found;
 }
 
-// --- going back --------------------------------------------------------------
+// --- Resuming oxenstored -----------------------------------------------------
 
 std::string hexadecimal(std::string_view text) {
   constexpr std::string_view kDigits = "0123456789abcdef";
@@ -132,14 +136,15 @@ std::string hexadecimal(std::string_view text) {
   return result;
 }
 
-/// The program and the clients that the text names. A damaged text may have damaged ones.
+/// The executable path and the client sockets recorded in a state dump. They may be wrong if the
+/// dump is corrupt.
 struct Left {
   std::string program;
   std::vector<pollfd> clients;
 };
 Left look_at(const std::string& text) {
   Left left;
-  // Only what is about them: the line that could not be read may be any other.
+  // Parse only the relevant lines, because any other line may be the one that failed to import.
   std::string lines = std::string(kDumpWords) + "\n";
   const std::string program = "store," + hexadecimal(kProgramNode) + ",";
   for (std::size_t at = 0; at < text.size();) {
@@ -160,7 +165,8 @@ Left look_at(const std::string& text) {
   return left;
 }
 
-/// Answers `live-update -s`, if that is the next request of this client.
+/// If the client's next request is `live-update -s`, consumes it and replies with `text`. Returns
+/// true if the reply was sent.
 bool answer(int fd, std::string_view text) {
   std::array<char, protocol::kHeaderSize + protocol::kMaxPayload> bytes{};
   const ssize_t got = ::recv(fd, bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
@@ -179,7 +185,7 @@ bool answer(int fd, std::string_view text) {
   return ::send(fd, reply.data(), reply.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
 }
 
-/// oxenstored would say OK.
+/// Sends the error to the client that requested the update. The resumed oxenstored would reply OK.
 void tell_requester(std::vector<pollfd> clients, std::string_view text) {
   const auto until = std::chrono::steady_clock::now() + kRequesterAsks;
   for (;;) {
@@ -192,7 +198,7 @@ void tell_requester(std::vector<pollfd> clients, std::string_view text) {
     for (pollfd& one : clients) {
       if (one.revents == 0) continue;
       if (answer(one.fd, text)) return;
-      one.fd = -1;  // it asks for something else, which waits for oxenstored
+      one.fd = -1;  // Leave other requests for oxenstored.
     }
   }
 }
@@ -211,7 +217,7 @@ std::optional<Oxenstored> started_by_oxenstored(int argc, const char* const* arg
     if (word == "--help") {
       found.only_asks = true;
     } else if (its == kItsOptions.end()) {
-      // `xenstore-control live-update -c` hands over all that it is told as one word.
+      // `xenstore-control live-update -c` passes the whole command line as a single argument.
       for (std::string& part : words_of(word)) found.words.push_back(std::move(part));
     } else {
       const bool has_value = its->has_value && i + 1 < argc;
@@ -231,7 +237,7 @@ StartResult<void> could_take_over(const config::Config& config) {
   const std::string socket = listening_socket();
   if (socket.empty()) return start_error("no oxenstored asks: this process listens on no socket");
   std::error_code error;
-  // Its name may have been removed, which a daemon of ours mends.
+  // The socket file may have been removed. That is not an error, because vxenstored recreates it.
   if (socket != config.socket_path &&
       !std::filesystem::equivalent(socket, config.socket_path, error)) {
     return start_error("oxenstored serves " + socket + ", and this program is to serve " +
@@ -287,7 +293,8 @@ process::StartError go_back(const Oxenstored& former, std::string_view why) {
   if (!program || !is_program_with(program.get(), kDumpWords)) {
     return {"there is no oxenstored at '" + protocol::escaped(left.program) + "'"};
   }
-  // Without its socket it would serve nobody, beside the daemon that has it.
+  // Without the listening socket, oxenstored would run alongside the real daemon and serve no
+  // clients.
   if (listening_socket().empty()) return {"this process was no oxenstored"};
   tell_requester(left.clients, why);
   spdlog::error("live update: {}; {} goes on", why, left.program);

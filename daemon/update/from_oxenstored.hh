@@ -1,5 +1,6 @@
-// What is special about a hot swap from oxenstored (docs/state-stream.md, "Live update from
-// oxenstored"): it asks before it hands over, and can go on if nothing was taken over.
+// The parts of a hot swap that are specific to oxenstored. oxenstored probes the new binary before
+// it hands over, and it can be resumed if the takeover fails. See docs/state-stream.md, "Live
+// update from oxenstored".
 #pragma once
 
 #include <optional>
@@ -13,42 +14,46 @@
 
 namespace vxs::swap {
 
-/// Where oxenstored says what program it is.
+/// The node in which oxenstored records the path of its executable.
 inline constexpr std::string_view kProgramNode = "/tool/xenstored";
 
-/// How oxenstored starts this program: to hand over to it, or to ask whether it could.
+/// The command line with which oxenstored started this program, either to hand over or to probe it.
 struct Oxenstored {
-  bool only_asks = false;  ///< and goes on, whatever the answer is
+  /// This is only a probe. oxenstored keeps running regardless of the result.
+  bool only_asks = false;
   std::string config_file = "/etc/xen/oxenstored.conf";
-  std::vector<std::string> own;    ///< its command line, the program's name included
-  std::vector<std::string> words;  ///< the same for us, and with what was said for us (-c)
+  std::vector<std::string> own;  ///< oxenstored's own command line, including argv[0].
+  /// The equivalent vxenstored command line, plus any arguments given with `live-update -c`.
+  std::vector<std::string> words;
 };
 
-/// Nothing if it was not oxenstored: its mark is --live. What it does not do itself (-T) or we
-/// always do is left out of `words`.
+/// Returns nullopt unless the command line contains --live, which identifies oxenstored as the
+/// caller. Options that have no effect in oxenstored (-T) or that vxenstored does not need are
+/// omitted from `daemon_args`.
 [[nodiscard]] std::optional<Oxenstored> started_by_oxenstored(int argc, const char* const* argv);
 
-/// Where oxenstored writes its state: db in the run directory.
+/// Returns the path of oxenstored's state dump, which is `db` in the run directory.
 [[nodiscard]] std::string dump_path();
 
-/// For the question that oxenstored asks in a process that it forked: whether this program could
-/// take its place. Makes and locks our directories, and opens Xen's devices; all of it is given
-/// back. Errors: what is in the way, for the log, since oxenstored tells nobody more than the exit
-/// status.
+/// Checks whether vxenstored could replace oxenstored. This runs in the probe process that
+/// oxenstored forks. It creates and locks vxenstored's directories and opens the Xen devices, and
+/// then releases the locks and devices. The caller should log any error, because oxenstored reports
+/// only the exit status.
 [[nodiscard]] process::StartResult<void> could_take_over(const config::Config& config);
 
-/// Options by which a daemon treats clients and guests as oxenstored did: its pid file and its
-/// quotas, where ours have their defaults, and long directories, if `tree` has one. `notes` get
-/// what is missing in our configuration.
+/// Returns the options that preserve oxenstored's behaviour: its pid file and quotas, unless
+/// `config` overrides the defaults, and large directory replies if `tree` needs them. Appends a
+/// message to `warnings` for each quota or directory setting that the administrator should add to
+/// the configuration.
 [[nodiscard]] std::vector<std::string> options_to_go_on(const Oxenstored& former,
                                                         const config::Config& config,
                                                         const store::Tree& tree,
                                                         std::vector<std::string>& notes);
 
-/// This process becomes oxenstored again, which finds its state and its descriptors where it left
-/// them. Whoever asked for the update is told `why` first, if it asks within two seconds. Call it
-/// only while oxenstored's descriptors are unchanged. Returns only if it failed, with the reason:
-/// there is no such state, or the program that wrote it is gone.
+/// Executes oxenstored again, which resumes from its own state dump and descriptors. First sends
+/// `reason` to the client that requested the update, if that client polls within two seconds.
+/// oxenstored's descriptors must still be unmodified. Returns only on failure, for example if the
+/// dump or the oxenstored binary is missing.
 [[nodiscard]] process::StartError go_back(const Oxenstored& former, std::string_view why);
 
 }  // namespace vxs::swap

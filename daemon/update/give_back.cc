@@ -25,13 +25,14 @@ using store::migration::LiveConnection;
 namespace {
 
 constexpr std::string_view kLiveUpdate = "-U";
-/// Every C daemon since 4.15 looks for it.
+/// Every C xenstored since Xen 4.15 contains this file name.
 constexpr std::string_view kStreamFile = "state_dump";
 
-/// Whether a program's file has these words.
+/// Returns true if the file contains `needle`.
 bool contains(int fd, std::string_view words) {
   constexpr std::size_t kPiece = std::size_t{1} << 16;
-  constexpr std::uint64_t kMostBytes = std::uint64_t{64} << 20;  // some 200 KiB are usual
+  // A typical binary is about 200 KiB.
+  constexpr std::uint64_t kMostBytes = std::uint64_t{64} << 20;
   std::string window;
   for (std::uint64_t at = 0; at < kMostBytes;) {
     std::string piece(kPiece, '\0');

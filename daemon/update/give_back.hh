@@ -1,5 +1,6 @@
-// Hot swap to a C daemon (conformance H5..H12; docs/architecture.md, "Hot swap";
-// docs/state-stream.md): the state as its stream, and the order for the supervisor to become it.
+// Building blocks for a hot swap to C xenstored: validating its binary, building its command line
+// and writing the state stream. See conformance H5..H12, docs/state-stream.md, and
+// docs/architecture.md, "Hot swap".
 #pragma once
 
 #include <cstdint>
@@ -21,60 +22,63 @@
 
 namespace vxs::swap {
 
-/// The command line of a C daemon that does what this one was configured to do, as far as it can:
-/// what differs from its defaults, and -U. `command_line` (-c) replaces all of it but the program's
-/// name; -U is added if it is not there.
+/// Returns a C xenstored command line that matches `config` as closely as possible. It contains the
+/// settings that differ from the defaults, followed by -U. If `command_line` (from -c) is given, it
+/// replaces everything except argv[0], and -U is appended if it is missing.
 [[nodiscard]] std::vector<std::string> stock_command(
     const config::Config& config, bool in_foreground, const std::string& file,
     const std::optional<std::string>& command_line);
 
-/// Whether the program in `fd` reads streams of version 2: whether what C daemons that do so say of
-/// other versions (since 4.21, with version 2) is in the file. False also if it cannot be read.
+/// Returns true if the executable in `fd` supports version 2 state streams. The test is whether it
+/// contains the unsupported-version message, which was added together with version 2 in Xen 4.21.
+/// Returns false if the file cannot be read.
 [[nodiscard]] bool reads_version_2(int fd);
 
-/// The words of a command line as -c has it: separated by spaces.
+/// Splits a -c command line at spaces and tabs.
 [[nodiscard]] std::vector<std::string> words_of(std::string_view text);
 
-/// Whether the program in `fd` is an ELF file that has these words in it. False also if it cannot
-/// be read.
+/// Returns true if `fd` is an ELF file that contains `needle`. Returns false if it cannot be read.
 [[nodiscard]] bool is_program_with(int fd, std::string_view words);
 
-/// Whether the program in `fd` is a C xenstored that takes a stream: one that has the name of the
-/// stream's file in it. False for oxenstored, and for every script, since nobody can tell
-/// what a script executes: /usr/sbin/xenstored and /usr/sbin/oxenstored of Debian are the same one.
+/// Returns true if the executable in `fd` is a C xenstored that can load a state stream. The test
+/// is whether it contains the name of the stream file. Returns false for oxenstored, and for all
+/// scripts, because their target cannot be determined. On Debian, /usr/sbin/xenstored and
+/// /usr/sbin/oxenstored are the same wrapper script.
 [[nodiscard]] bool takes_over(int fd);
 
-/// The C daemons of Debian's packages that are installed here, one for each version of Xen: what to
-/// name in the place of such a script. ", " between them.
+/// Returns a comma-separated list of the C xenstored binaries installed by Debian's packages, one
+/// per Xen version. It is suggested to an administrator who specified a wrapper script.
 [[nodiscard]] std::string installed_daemons();
 
-/// What there is to give back, with nothing moving any more.
+/// The quiesced state to hand over to C xenstored.
 struct Estate {
   const config::Config& config;
   store::Env& env;
   const store::Tree& tree;
   const store::SystemState& system;
-  /// Sockets have their descriptors' numbers at the supervisor, rings our ports.
+  /// Sockets are identified by the supervisor's descriptor numbers, and rings by the local event
+  /// channel ports.
   std::vector<store::migration::LiveConnection> connections;
   protocol::migration::Global descriptors;
   protocol::migration::Version version = protocol::migration::Version::k1;
-  std::uint32_t features = 0;  ///< that the next daemon has, and rings' pages offer at most
+  /// Ring features that C xenstored supports. Ring pages advertise no others.
+  std::uint32_t features = 0;
 };
 
-/// Writes the stream where the C daemon looks for it (stream_path()), 0600. Errors: the disk; a
-/// connection that no record can hold.
+/// Writes the state stream to stream_path() with mode 0600. Fails on an I/O error or if a
+/// connection does not fit in a stream record.
 [[nodiscard]] process::StartResult<store::migration::Exported> write_stream(const Estate& estate);
 
-/// Prepares the end of this state: an empty one above it, which holds as soon as the file has its
-/// name. So a daemon that is started here one day finds an empty store, whose numbers go on, and
-/// the state that was handed over is history. Returns the renaming that is left to do. `meta`:
-/// seq is above everything the journal has.
+/// Writes a checkpoint of an empty store under a temporary name, and returns the rename (from, to)
+/// that activates it. After the rename, a vxenstored that is later started on this host begins with
+/// an empty store and continues the sequence numbers. The state that was handed over then exists
+/// only in the history. `meta.seq` must exceed every sequence number in the journal.
 [[nodiscard]] process::StartResult<std::pair<std::string, std::string>> prepare_end(
     store::Env& env, const std::string& journal_dir, const store::CheckpointMeta& meta,
     const store::Tree& empty);
 
-/// Makes `requester` one whose request was answered: the request leaves its input, if it is at the
-/// front of it, and OK is the last of its output (H5).
+/// Completes the requester's pending request in the exported state (H5): removes the request from
+/// the front of its input, if it is there, and appends an OK reply to its output.
 void answer_ok(const protocol::Header& request, store::migration::LiveConnection& requester);
 
 }  // namespace vxs::swap

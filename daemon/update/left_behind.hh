@@ -1,4 +1,4 @@
-// What another program left to this process when it became us: its files and descriptors.
+// Helpers for the files and descriptors that a stock daemon leaves when it executes vxenstored.
 #pragma once
 
 #include <set>
@@ -8,18 +8,21 @@
 
 namespace vxs::swap {
 
-/// Where another daemon writes what it hands over, and looks for it (H7): `name` in
-/// $XENSTORED_RUNDIR, or in /var/run/xenstored, whatever our own files say.
+/// Returns the path of `name` in the directory where the stock daemons exchange their state (H7):
+/// $XENSTORED_RUNDIR, or /var/run/xenstored if that is unset. vxenstored's own configuration does
+/// not affect it.
 [[nodiscard]] std::string left_file(const std::string& name);
 
-/// Checks that `fd` is an open unix stream socket that is connected (or `listening`).
+/// Checks that `fd` is an open Unix stream socket, and that it is listening if and only if
+/// `listening` is true.
 [[nodiscard]] tl::expected<void, std::string> check_socket(int fd, bool listening);
 
-/// What the supervisor wants of every descriptor it keeps: close-on-exec, and not blocking.
+/// Makes `fd` close-on-exec and non-blocking, as the supervisor requires of kept descriptors.
 void make_ours(int fd);
 
-/// Closes every descriptor above 2 that came through the exec (those without close-on-exec) and is
-/// not in `wanted`: log files, pipes, what else the old program had no use for any more either.
+/// Closes every inherited descriptor (one without close-on-exec) above 2 that is not in `wanted`.
+/// These are the previous daemon's log files, pipes and other descriptors that are no longer
+/// needed.
 void close_others(const std::set<int>& wanted);
 
 }  // namespace vxs::swap

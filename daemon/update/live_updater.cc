@@ -20,8 +20,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// The exit status after handing over. It is not 0, so that a supervisor that missed the order
-/// starts this program again.
+/// The exit status after a handover. It is non-zero so that a supervisor that did not receive EXEC
+/// restarts the current binary.
 constexpr int kHandedOver = 75;
 
 std::vector<std::string> split_words(std::string_view line) {
@@ -53,7 +53,7 @@ UpdateHost::File LiveUpdater::look_at(const std::string& file) {
 }
 
 tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
-  // O_NONBLOCK, because the file may have been replaced by a FIFO since -f.
+  // O_NONBLOCK prevents a hang if the file has been replaced by a FIFO since `live-update -f`.
   process::Descriptor program(::open(order.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
   if (!program) return tl::make_unexpected("File not accessible.");
   struct stat status {};
@@ -97,8 +97,8 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
   same_formats_ = note->state_format == kOwnElfNote.state_format &&
                   note->session_area == kOwnElfNote.session_area;
   checkpointed_ = false;
-  // The requester gets an answer even if the disk hangs. -t is about transactions: with -t 0 the
-  // checkpoint still has the usual time.
+  // The deadline ensures that the requester gets a reply even if the disk hangs. -t only concerns
+  // transactions, so it can extend the deadline but not shorten it.
   written_by_ =
       std::chrono::steady_clock::now() + std::max(std::chrono::seconds(order.timeout_s), patience_);
   hooks_.ask_for_pass();
@@ -135,7 +135,8 @@ bool LiveUpdater::pass() {
     fail("The checkpoint that the new program begins with was not written in time.");
     return false;
   }
-  // A checkpoint shortens the pause, because the new program has less to replay. It is optional.
+  // A checkpoint is optional. It shortens the pause, because the new daemon has fewer records to
+  // replay.
   if (!std::exchange(checkpointed_, true) && hooks_.start_checkpoint()) return true;
   hand_over();
   return false;
@@ -144,7 +145,8 @@ bool LiveUpdater::pass() {
 std::vector<std::string> LiveUpdater::words() const {
   auto own = supervisor::Client::own_words();
   if (!order_->command_line || own.empty()) return own;
-  std::vector<std::string> result{own.front(), "-N"};  // the supervisor's child, as we are
+  // -N keeps the new daemon in the foreground, as the supervisor's child.
+  std::vector<std::string> result{own.front(), "-N"};
   for (auto& word : split_words(*order_->command_line)) result.push_back(std::move(word));
   return result;
 }
@@ -172,7 +174,7 @@ void LiveUpdater::hand_over() {
       "live update: the old one stopped within {:.1f} ms at Seq {}; the new program is to go on",
       (now_us - static_cast<double>(note->stopped_us)) / 1e3, note->seq);
   logging::stop();
-  // As after a SIGKILL: everything is where the next one finds it.
+  // Exit without cleaning up. The new daemon recovers the state exactly as it would after SIGKILL.
   ::_exit(kHandedOver);
 }
 

@@ -1,5 +1,5 @@
-// Live update, the old program's half: from `live-update -s` to the end of this process
-// (docs/architecture.md, "Live update"). The new program's half is update_start.hh.
+// The old daemon's side of a live update, from `live-update -s` until this process exits.
+// update_start.hh has the new daemon's side. See docs/architecture.md, "Live update".
 #pragma once
 
 #include <algorithm>
@@ -22,35 +22,38 @@
 
 namespace vxs::daemon {
 
-/// Used by the main thread only.
+/// Use only from the main thread.
 class LiveUpdater final : public UpdateHost {
  public:
-  /// What it needs of the daemon.
+  /// Operations that the daemon provides.
   struct Hooks {
-    /// Error: why there can be no live update now, as a text for the requester.
+    /// Checks whether a live update is possible now. The error text is sent to the requester.
     std::function<tl::expected<void, std::string>()> may_update;
     std::function<bool()> checkpoint_busy;
-    /// Begins a checkpoint. False: none can be had.
+    /// Starts a checkpoint. Returns false if that is not possible.
     std::function<bool()> start_checkpoint;
-    /// Stops serving: all records are safe, all replies are published, and nothing more happens
-    /// until the loop runs again. Returns the state's part of the note, or why that failed.
+    /// Stops serving. On success all records are durable, all replies are published, and nothing
+    /// changes until the event loop runs again. Returns a marker with the fields that describe the
+    /// state filled in.
     std::function<tl::expected<UpdateNote, std::string>()> stop;
-    /// The requester has its answer: the note may go. At the end of a pass, all being flushed.
+    /// Releases the update marker once the requester has its reply. Called at the end of a loop
+    /// iteration, after all output has been flushed.
     std::function<void()> forget_note;
-    /// Asks for pass() at the end of this pass of the loop.
+    /// Requests a call to step() at the end of the current loop iteration.
     std::function<void()> ask_for_pass;
   };
-  /// `supervisor` may be nullptr. `patience`: for the new program. All references outlive this
-  /// object.
+  /// `supervisor` may be null. `timeout` is the time that the new binary has to become ready.
+  /// `session` and `supervisor` must outlive this object.
   LiveUpdater(LiveUpdate& session, supervisor::Client* supervisor, std::chrono::seconds patience,
               Hooks hooks);
 
-  /// For the new program of the next update, at least a second.
+  /// Sets the start-up timeout for the next update. The minimum is one second.
   void set_patience(std::chrono::seconds patience) noexcept {
     patience_ = std::max(patience, std::chrono::seconds(1));
   }
 
-  /// For files that are no vxenstored. Without it they are refused.
+  /// Sets the handler for updates to binaries other than vxenstored. Without a handler, such
+  /// updates are rejected.
   void set_hot_swap(std::unique_ptr<StockUpdate> swap) noexcept { swap_ = std::move(swap); }
 
   // --- UpdateHost --------------------------------------------------------------
@@ -59,16 +62,17 @@ class LiveUpdater final : public UpdateHost {
   void cancel() override;
   void answered() override;
 
-  /// At the end of a pass of the loop, all outboxes being flushed. Does not return when the new
-  /// program is to be started. True: an update is under way, and the next pass is to call it again.
-  /// False: nothing is under way any more; `-s` may have been answered, and wants to be flushed.
+  /// Advances the update. Call this at the end of a loop iteration, after all outboxes have been
+  /// flushed. If the handover succeeds, the process exits. Returns true if the update is still in
+  /// progress and step() must be called in the next iteration. Otherwise returns false, and the
+  /// caller must flush output because a reply to `-s` may have been queued.
   [[nodiscard]] bool pass();
 
  private:
   void fail(const std::string& text);
   void forget();
   void hand_over();
-  /// What the new program is started with.
+  /// Returns the command line for the new binary.
   [[nodiscard]] std::vector<std::string> words() const;
 
   LiveUpdate& session_;
@@ -77,11 +81,11 @@ class LiveUpdater final : public UpdateHost {
   Hooks hooks_;
   std::unique_ptr<StockUpdate> swap_;
   bool swapping_ = false;
-  std::optional<UpdateOrder> order_;  ///< of an update that is prepared
+  std::optional<UpdateOrder> order_;  ///< Set while an update is being prepared.
   process::Descriptor program_;
-  bool same_formats_ = false;  ///< this program can read what the new one writes
-  bool checkpointed_ = false;  ///< the checkpoint that the new program begins with was begun
-  std::chrono::steady_clock::time_point written_by_;  ///< and has to be complete by then
+  bool same_formats_ = false;  ///< This binary can read the state that the new one writes.
+  bool checkpointed_ = false;  ///< The pre-update checkpoint has been requested.
+  std::chrono::steady_clock::time_point written_by_;
   bool answered_ = false;
 };
 

@@ -1,4 +1,5 @@
-// What this program's own note says (daemon/host/process/elf_note.hh).
+// The contents of this binary's ELF note, which lists the format and protocol versions that it
+// supports. See daemon/host/process/elf_note.hh.
 #pragma once
 
 #include <algorithm>

@@ -14,9 +14,9 @@ using store::migration::LiveConnection;
 
 namespace {
 
-constexpr std::size_t kLengthAt = 12;  // of the field "len" in a header (A5)
+constexpr std::size_t kLengthAt = 12;  // Offset of `len` in the message header (A5).
 
-/// A frame of that many bytes in all, and nothing else about it.
+/// Returns a placeholder header for a frame whose total size is `frame_bytes`.
 std::string front_of(std::size_t frame_bytes) {
   const auto header = protocol::encode_header(
       {.type = static_cast<std::uint32_t>(protocol::MessageType::kDirectory),
@@ -32,8 +32,9 @@ std::string missing_front(std::string_view rest) {
   assert(!rest.empty() && rest.size() < protocol::kHeaderSize + protocol::kMaxPayload);
   const std::size_t most = protocol::kHeaderSize + protocol::kMaxPayload;
   if (rest.size() <= protocol::kMaxPayload) return front_of(protocol::kHeaderSize + rest.size());
-  // Longer than any payload: so part of the header is in it, and what is there of the length must
-  // be right. How much is missing is not known; any answer that fits ends the frame where it ends.
+  // `rest` is longer than any payload, so it includes part of the header, and the bytes of the
+  // length field that it contains must match. The number of missing bytes is unknown, but any
+  // consistent choice makes the frame end at the right position.
   for (std::size_t missing = most - rest.size(); missing > 0; --missing) {
     std::string front = front_of(rest.size() + missing);
     const std::size_t from = std::max(missing, kLengthAt);
@@ -88,7 +89,8 @@ LiveConnection read_slot(const SessionSlot& slot) {
   const auto& output = slot.output();
   for (std::uint64_t at = progress.out_begin; at < slot.sent() && !live.output.empty();) {
     const auto frame = protocol::decode_own_frame(output.view(at, output.published_end()));
-    if (frame.status != protocol::DecodeStatus::kFrame) break;  // it was written whole
+    // Not expected: only complete frames are written.
+    if (frame.status != protocol::DecodeStatus::kFrame) break;
     at += frame.consumed;
     if (at > slot.sent()) live.partial = static_cast<std::uint16_t>(at - slot.sent());
   }

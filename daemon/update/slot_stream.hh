@@ -1,4 +1,4 @@
-// A connection as the state stream has it, and as a slot of the session area has it.
+// Converts a connection's buffered data between the state stream and a session slot.
 #pragma once
 
 #include <cstdint>
@@ -10,22 +10,24 @@
 
 namespace vxs::swap {
 
-/// Puts what is on its way into a slot that was just opened: input that was not handled, output
-/// that was not sent, from the middle of a frame if one was sent in part. Its transactions ended
-/// with the daemon before; ids begin at `next_tx`. False: more than a slot holds (the input of a
-/// client that keeps the limits of the protocol always fits), or no memory.
+/// Copies a connection's unprocessed input and unsent output into a newly opened slot. The output
+/// may start in the middle of a frame. Open transactions are not carried over, and new transaction
+/// ids start at `next_tx`. Returns false if the data does not fit in the slot or memory is
+/// exhausted. The input of a client that respects the protocol limits always fits.
 [[nodiscard]] bool fill_slot(const store::migration::LiveConnection& from, TxId next_tx,
                              daemon::SessionSlot& slot);
 
-/// The other way: what is published in a slot. It names no descriptor and no port.
+/// The inverse of fill_slot(). Returns the published contents of a slot, without a descriptor or
+/// port.
 [[nodiscard]] store::migration::LiveConnection read_slot(const daemon::SessionSlot& slot);
 
-/// A reply that was not sent whole is longer than the protocol allows (large-directory-replies).
-/// The stream cannot say how much of it is missing, and no C daemon takes it.
+/// Returns true if the slot has an incompletely sent reply that exceeds the protocol's maximum
+/// payload (see --large-directory-replies). The state stream cannot represent the unsent length of
+/// such a reply, and C xenstored does not accept it.
 [[nodiscard]] bool owes_long_reply(const daemon::SessionSlot& slot);
 
-/// `rest` is the end of a frame whose beginning was sent and is unknown. Returns 1 to 16 bytes that
-/// make a frame together with it. REQUIRES: 0 < rest.size() < 4112.
+/// Synthesises the start of a partially sent frame, of which only the tail `rest` is known. Returns
+/// 1 to 16 bytes that form a valid frame when prepended to `rest`. Requires 0 < rest.size() < 4112.
 [[nodiscard]] std::string missing_front(std::string_view rest);
 
 }  // namespace vxs::swap

@@ -30,7 +30,8 @@ using store::migration::LiveConnection;
 
 namespace {
 
-/// -F does not help: it is about transactions, and without a daemon the host has no store.
+/// Returns the error for a binary that cannot load the state stream. -F does not override this
+/// check: it only concerns transactions, and the host would be left without a store.
 std::string no_successor() {
   const std::string names = swap::installed_daemons();
   return fmt::format(
@@ -55,7 +56,8 @@ tl::expected<void, std::string> StockUpdate::begin(const UpdateOrder& order,
   struct stat status {};
   if (::fstat(binary.get(), &status) != 0) return tl::make_unexpected("File not accessible.");
   if (auto may = world_.may_update(); !may) return may;
-  // The transaction may be another program's: dom0's kernel shares its ring among all who ask.
+  // The transaction may belong to another process, because the dom0 kernel multiplexes all its
+  // clients over one ring.
   const Connection* requester = world_.server.find_connection(order.connection);
   if (!order.force && requester != nullptr && !requester->branches.empty()) {
     return tl::make_unexpected(
@@ -75,7 +77,7 @@ void StockUpdate::cancel() {
   world_.server.admission().hold_starts(false);
 }
 
-/// As the C daemon says it.
+/// The wording matches C xenstored.
 std::string StockUpdate::long_transactions() const {
   const std::int64_t now = world_.server.clock().monotonic_us();
   std::string text;
@@ -110,19 +112,19 @@ tl::expected<bool, std::string> StockUpdate::transactions_are_over() const {
   return true;
 }
 
-/// Until everything has come to rest a refusal changes nothing.
+/// Until the daemon is quiesced, the handover can be rejected without side effects.
 std::string StockUpdate::go() {
   struct stat status {};
   if (::stat(order_->file.c_str(), &status) != 0 || supervisor::identity_of(status) != identity_) {
     return "The file was replaced after it had been examined. Try again.";
   }
   if (const auto checked = check_no_half_made_domain(); !checked) return checked.error();
-  // Our ports are closed with the last descriptor of their handle.
+  // The event channel ports stay bound only while a descriptor for their handle remains open.
   if (world_.hypervisor != nullptr)
     world_.supervisor.keep(kEventsName, world_.hypervisor->event_fd());
   const auto numbers = world_.supervisor.hold();
   if (!numbers) {
-    world_.supervisor.go_on();  // it may hear of the hold yet
+    world_.supervisor.go_on();  // The supervisor may still process the HOLD.
     return numbers.error().text;
   }
   VXS_CRASH_POINT("swap-held");
@@ -132,8 +134,8 @@ std::string StockUpdate::go() {
   if (done) done = write(*numbers).map_error([](const auto& error) { return error.text; });
   if (done) {
     spdlog::info("live update: ending; the supervisor becomes {}", order_->file);
-    // The other program locks the pid file, and ends if it cannot. The service manager may have our
-    // descriptors for a moment longer, and with them the locks.
+    // Release the locks explicitly. C xenstored exits if it cannot lock the pid file, and the
+    // service manager may hold copies of the locked descriptors for a little longer.
     for (const char* lock : {process::kStateLock, process::kJournalLock, process::kPidFileLock,
                              process::kSocketLock}) {
       process::FileLock::release(world_.supervisor.kept(lock));
@@ -166,7 +168,8 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   const auto listener = std::find_if(numbers.begin(), numbers.end(), [](const auto& one) {
     return one.first.starts_with(supervisor::kListenPrefix);
   });
-  // A daemon that reads version 1 offers guests no features, and no C daemon offers reconnection.
+  // A daemon that reads version 1 streams offers no features to guests, and no C xenstored offers
+  // reconnection.
   const std::uint32_t features = order_->version == 2U ? kOfferedFeatures & ~kFeatureReconnect : 0;
   swap::Estate estate{
       .config = world_.config,
@@ -216,7 +219,8 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   tell_next();
   VXS_CRASH_POINT("swap-noted");
   auto handed_over = world_.supervisor.hand_over(order);
-  // Or the next start would take it for a checkpoint during which this daemon died.
+  // Remove the staged checkpoint, or the next start would conclude that the daemon crashed while
+  // writing it.
   if (!handed_over) (void)world_.env.remove_file(order.renames.back().first);
   return handed_over;
 }
@@ -251,8 +255,8 @@ std::optional<LiveConnection> StockUpdate::waiting_ring(const SessionSlot& slot)
   return live;
 }
 
-/// Should the supervisor be unable to become the program, we are started again, with `-s` as the
-/// first request that was not answered.
+/// Stores an error reply in case the supervisor cannot execute the new binary. The supervisor then
+/// restarts vxenstored, which executes the pending `-s` request again and sends this reply.
 void StockUpdate::tell_next() {
   UpdateNote note;
   note.stage = UpdateNote::Stage::kFailed;
@@ -264,7 +268,8 @@ void StockUpdate::tell_next() {
   if (note_) world_.supervisor.keep(kUpdateName, note_.get());
 }
 
-/// Nothing is destroyed: ports and connections are the next program's.
+/// Exits without running destructors, because the ports and connections must stay open for the next
+/// daemon.
 void StockUpdate::end(int status) {
   logging::stop();
   ::_exit(status);

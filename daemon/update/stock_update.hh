@@ -1,6 +1,6 @@
-// CONTROL live-update to a C daemon, step by step: waits for transactions, lets everything come to
-// rest, writes the stream, and ends for the supervisor to become the other program
-// (daemon/update/).
+// Handles a CONTROL live-update request whose target is C xenstored (a hot swap). It waits for open
+// transactions, quiesces the daemon, writes the state stream and exits. The supervisor then
+// executes C xenstored.
 #pragma once
 
 #include <cstdint>
@@ -22,8 +22,9 @@
 
 namespace vxs::daemon {
 
-/// The requester's `-s` is parked meanwhile. LiveUpdate::finish() answers it if this process goes
-/// on; else the stream carries the reply. One thread, the loop's.
+/// The requester's `-s` request is parked during the swap. If the swap is rejected,
+/// LiveUpdate::finish() sends the reply. Otherwise the reply is included in the state stream. Use
+/// only from the event loop thread.
 class StockUpdate {
  public:
   struct World {
@@ -32,42 +33,45 @@ class StockUpdate {
     Server& server;
     Sessions& sessions;
     supervisor::Client& supervisor;
-    Hypervisor* hypervisor = nullptr;  ///< with rings, or neither
+    Hypervisor* hypervisor = nullptr;  ///< `hypervisor` and `rings` are both null without Xen.
     RingServer* rings = nullptr;
-    /// Error: why there can be no update now.
+    /// Checks whether an update is possible now. The error text is sent to the requester.
     std::function<tl::expected<void, std::string>()> may_update;
-    /// Answers every request that was read, and waits until the answers are safe. Nothing is read
-    /// afterwards.
+    /// Executes all requests that have been read and waits until their records are durable. No
+    /// further requests are read afterwards.
     std::function<tl::expected<void, std::string>()> come_to_rest;
-    /// Of a checkpoint at this Seq.
+    /// Returns the metadata for a checkpoint at the given sequence number.
     std::function<store::CheckpointMeta(Seq)> meta;
-    /// An empty store.
+    /// Returns the tree of an empty store.
     std::function<store::Tree()> empty_tree;
   };
   explicit StockUpdate(World world) : world_(std::move(world)) {}
 
-  /// Begins the update; pass() goes on with it. `binary` is order.file, open for reading and
-  /// close-on-exec. Error: why the update was refused; nothing has changed.
+  /// Starts the swap, which step() then advances. `binary` is `request.file`, opened for reading
+  /// and close-on-exec. If the request is rejected, returns the reason and changes nothing.
   [[nodiscard]] tl::expected<void, std::string> begin(const UpdateOrder& order,
                                                       process::Descriptor binary);
-  /// The requester gave it up, or is gone. Transactions may begin again, and no finish() follows.
+  /// Cancels the swap because the requester aborted it or disconnected. New transactions are
+  /// allowed again, and finish() is not called.
   void cancel();
-  /// At the end of each pass of the loop while the update is under way, all outboxes being flushed.
-  /// False: it failed, and finish() was called. Once everything has come to rest this process ends:
-  /// the supervisor becomes the other program, or starts this one again if it was not told to.
+  /// Advances the swap. Call this at the end of every loop iteration while the swap is in progress,
+  /// after all outboxes have been flushed. Returns false if the swap failed and finish() has been
+  /// called. Once the daemon has been quiesced, the process exits. The supervisor then executes C
+  /// xenstored, or restarts vxenstored if it did not receive a handover plan.
   [[nodiscard]] bool pass();
 
  private:
-  /// False while open transactions are waited for. Error: they did not end in time.
+  /// Returns false while still waiting for open transactions, or an error on timeout.
   [[nodiscard]] tl::expected<bool, std::string> transactions_are_over() const;
-  /// Hands over and ends the process. Returns only if that is refused, with the reason.
+  /// Performs the handover and exits. Returns only if the handover is rejected, with the reason.
   [[nodiscard]] std::string go();
   [[nodiscard]] process::StartResult<void> write(const std::map<std::string, int>& numbers);
-  /// Fails while a toolstack is making a domain. xenstored 4.17 does not survive its own updates
-  /// then either.
+  /// Fails while a toolstack is creating a domain. C xenstored 4.17 does not survive its own live
+  /// update in that state either.
   [[nodiscard]] tl::expected<void, std::string> check_no_half_made_domain() const;
-  /// Of a ring that could not be attached since the last restart: the C daemon serves it if it can,
-  /// and else keeps the domain in mind, to tell of its death. Nothing: it is no such ring's.
+  /// Exports a ring that could not be attached since the last restart. C xenstored serves the ring
+  /// if it can, and otherwise tracks the domain so that it can report its destruction. Returns
+  /// nullopt if `slot` does not belong to such a ring.
   [[nodiscard]] std::optional<store::migration::LiveConnection> waiting_ring(
       const SessionSlot& slot) const;
   [[nodiscard]] std::string long_transactions() const;
@@ -76,7 +80,7 @@ class StockUpdate {
 
   World world_;
   std::optional<UpdateOrder> order_;
-  std::string identity_;  ///< of the order's file when it was examined
+  std::string identity_;  ///< Identity of the executable when it was validated.
   std::int64_t begun_us_ = 0;
   process::Descriptor note_;
 };

@@ -39,14 +39,14 @@ using store::migration::ImportOptions;
 using store::migration::LiveConnection;
 
 constexpr const char* kListenName = "listen";
-/// Of a journal that is damaged: where its files go. What it had is not wanted, but not ours to
-/// throw away.
+/// Subdirectory to which the files of a corrupt journal are moved. They are no longer needed, but
+/// deleting them is left to the administrator.
 constexpr const char* kSetAside = "set-aside";
-/// Numbers left out where nobody knows which were given.
+/// How many sequence numbers to skip when the last one used cannot be determined.
 constexpr Seq kUnknownNumbers = Seq{1} << 32;
 
-/// A number for client-<n> that no supervisor of this boot has given out: they count from the
-/// microseconds since the boot.
+/// Returns a number for client-<n> that no supervisor has used since boot. Supervisors also start
+/// counting at the number of microseconds since boot.
 std::uint64_t first_client_number() {
   timespec now{};
   ::clock_gettime(CLOCK_BOOTTIME, &now);
@@ -79,7 +79,7 @@ class TakeOver {
  private:
   void note(std::string sentence) { out_.notes.push_back(std::move(sentence)); }
 
-  /// No other daemon may use the directories from now on: ours is given the locks.
+  /// Locks the directories against other daemons. The locks are passed on to the new daemon.
   StartResult<void> lock() {
     if (auto made = process::prepare_directories(config_); !made) return made;
     process::KeptLocks none;
@@ -89,7 +89,8 @@ class TakeOver {
     return {};
   }
 
-  /// Of what we were once before, only the numbers count: none is given twice.
+  /// Reads the counters from any journal and history left by an earlier vxenstored, so that
+  /// sequence numbers and ids are never reused. The old state itself is not used.
   void look_at_old_journal() {
     store::Tree tree = beginning_.tree;
     store::RecoveryReport report;
@@ -149,16 +150,17 @@ class TakeOver {
     if (has_rings && !beginning_.xen) {
       return start_error("there are guests, and this program cannot serve them without Xen");
     }
-    // It names oxenstored there.
+    // Remove the node that contains the path of oxenstored.
     (void)beginning_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
     out_.options = options_to_go_on(*beginning_.oxenstored, config_, beginning_.tree, out_.notes);
     return {};
   }
 
-  /// The other end of what the daemon before had bound is surer than what nodes say of it. It also
-  /// proves that nobody died meanwhile, whose domid another one has now.
+  /// Takes each ring's remote port from the channel that the previous daemon bound, which is more
+  /// reliable than the value in the store. A connected channel also proves that the domain has not
+  /// been destroyed and its domid reused.
   void look_at_ports(const std::vector<daemon::EventChannel>& channels) {
-    if (channels.empty()) return;  // Xen did not say
+    if (channels.empty()) return;  // Xen did not report the channels.
     for (const LiveConnection& one : imported_.connections) {
       if (!one.ring || one.local_port == 0) continue;
       const auto found = std::lower_bound(channels.begin(), channels.end(), one.local_port,
@@ -175,8 +177,9 @@ class TakeOver {
     }
   }
 
-  /// The daemon before served this domain until a moment ago, so it is the life there is. Of one
-  /// that closed its channel since, that is not known.
+  /// Records the identity of a running domain. The previous daemon was serving this domid a moment
+  /// ago, so it is assumed to be the same domain instance, unless its event channel has since been
+  /// closed.
   void identify(const daemon::DomainInfo& info) {
     const auto found = imported_.system.domains.find(info.domid);
     if (found == imported_.system.domains.end() || info.dying) return;
@@ -208,10 +211,10 @@ class TakeOver {
     return {};
   }
 
-  /// Of the run that follows.
+  /// Returns the first transaction id for the daemon that is about to start.
   [[nodiscard]] TxId next_tx() const noexcept { return daemon::first_unused_tx(meta_.starts + 1); }
 
-  /// Gives the client a session.
+  /// Creates a session slot for a socket client.
   tl::expected<void, std::string> add(const LiveConnection& client, std::uint64_t number) {
     if (auto checked = check_socket(client.fd, false); !checked) return checked;
     if (!sockets_.insert(client.fd).second) {
@@ -235,8 +238,9 @@ class TakeOver {
                                       client.input.size(), client.output.size()));
   }
 
-  /// Its indices are in its page: where they are when nothing is being moved, the ring goes on.
-  /// False: there is no room for it, or for what is on its way.
+  /// Creates a session slot for a ring. The ring indices are in the shared page, so processing
+  /// resumes from their current values. Returns false if no slot is available or the in-flight data
+  /// does not fit.
   bool add_ring(const LiveConnection& ring) {
     if (!beginning_.xen) return false;
     const auto& domain = imported_.system.domains[*ring.ring];
@@ -257,7 +261,7 @@ class TakeOver {
     return false;
   }
 
-  /// With them all ports stay bound, and no event is lost.
+  /// Keeps the event channel descriptor, so that all ports stay bound and no event is lost.
   void keep_events(std::set<int>& wanted) {
     if (!beginning_.xen) return;
     const int fd = imported_.descriptors.event_fd;
@@ -325,7 +329,7 @@ class TakeOver {
   Imported imported_;
   std::unique_ptr<daemon::SessionArea> area_;
   std::set<int> sockets_;
-  std::set<DomId> cut_off_;  ///< whose rings had a port that is not connected to them any more
+  std::set<DomId> cut_off_;  ///< Domains whose ring port is no longer connected to them.
 };
 
 }  // namespace

@@ -1,6 +1,6 @@
-// Hot swap to us (conformance H7..H13; docs/architecture.md, "Hot swap"; docs/state-stream.md):
-// this process was a C xenstored or oxenstored, which wrote down its state and became us,
-// descriptors and all.
+// Hot swap from a stock daemon. C xenstored or oxenstored has saved its state and executed
+// vxenstored in the same process, leaving its descriptors open. See conformance H7..H13,
+// docs/state-stream.md, and docs/architecture.md, "Hot swap".
 #pragma once
 
 #include <optional>
@@ -20,46 +20,51 @@ namespace vxs::swap {
 struct Oxenstored;
 
 struct TakenOver {
-  /// For the supervisor, by the names a restarted daemon looks for: the listening socket, clients,
-  /// the session area, the locks of the directories, with Xen the event channels. Theirs: nobody
-  /// here closes them.
+  /// Descriptors for the supervisor, under the names that a restarted daemon expects: the listening
+  /// socket, the clients, the session area, the directory locks and, on Xen, the event channel
+  /// device. The supervisor takes ownership; this struct does not close them.
   std::vector<std::pair<std::string, int>> descriptors;
-  std::string stream;                ///< the file with the state: removed when a daemon is ready
-  std::vector<std::string> options;  ///< for the daemon's command line, behind all others
+  std::string stream;  ///< Path of the state file, which is removed once a daemon is ready.
+  std::vector<std::string> options;  ///< Options to append to the daemon's command line.
   std::string summary;
-  std::vector<std::string> notes;  ///< what did not come along, for the log
+  std::vector<std::string> notes;  ///< Log messages about state that was not carried over.
 };
 
-/// What Xen says now.
+/// The current domains and event channels, as reported by Xen.
 struct XenNow {
-  std::vector<daemon::DomainInfo> domains;     ///< all, by ascending domid: who a stream's are
-  std::vector<daemon::EventChannel> channels;  ///< of our domain, by ascending local port
+  /// All domains, sorted by domid. Used to identify the domains in the stream.
+  std::vector<daemon::DomainInfo> domains;
+  /// Channels of the local domain, sorted by local port.
+  std::vector<daemon::EventChannel> channels;
 };
 
-/// What a fresh store has in common with ours.
+/// The empty store and the environment into which the state is imported.
 struct Beginning {
   store::Env& env;
   store::PermTable& perms;
-  store::Tree tree;  ///< with the initial permissions
+  store::Tree tree;  ///< Has the initial permissions.
   std::string boot_id;
   std::int64_t time_us = 0;
-  std::optional<XenNow> xen{};             ///< nothing: there is none, and no rings
-  const Oxenstored* oxenstored = nullptr;  ///< it was this one's process, else a C daemon's
+  std::optional<XenNow> xen{};  ///< Unset without Xen, in which case no rings are served.
+  const Oxenstored* oxenstored = nullptr;  ///< Null if the previous daemon was C xenstored.
 };
 
-/// Where a C daemon writes the stream, and looks for it: state_dump in the run directory.
+/// Returns the path of C xenstored's state stream, which is `state_dump` in the run directory.
 [[nodiscard]] std::string stream_path();
 
-/// Reads the stream, writes the state as a checkpoint above everything the journal and the history
-/// have (what they had is history from then on), and puts what was on its way into a session area:
-/// then a daemon starts from them just as after a kill. Nothing is changed before everything was
-/// read. Call it before any thread that opens files is started, and before the supervisor runs.
+/// Imports the previous daemon's state. The store is written as a checkpoint that supersedes the
+/// existing journal and history, and in-flight data is placed in a new session area. The daemon can
+/// then start exactly as it would after a crash. Nothing is modified until the whole stream has
+/// been read. Call this before the supervisor runs and before starting any thread that opens files.
 ///
-/// Errors, after each of which the stream is still there, and the descriptors as they were: no
-/// stream, or one that cannot be read; the directories are in use by another daemon, or cannot be
-/// written; no memory for the area. Each with a note: a client whose descriptor is no socket, or
-/// with more on its way than a slot holds, is left out; a ring with something on its way for which
-/// there is no slot is frozen; ports are bound anew if the descriptor for events is none.
+/// Fails if the stream is missing or invalid, if the directories are locked by another daemon or
+/// are not writable, or if the session area cannot be allocated. The stream and the descriptors are
+/// left unchanged on failure.
+///
+/// The following problems only produce a warning:
+/// - A client is dropped if its descriptor is not a socket or its data does not fit in a slot.
+/// - A ring is disabled if it has in-flight data and cannot be given a slot.
+/// - The ports are rebound if the event channel descriptor is invalid.
 [[nodiscard]] process::StartResult<TakenOver> take_over(const config::Config& config,
                                                         Beginning beginning);
 

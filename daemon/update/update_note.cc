@@ -14,7 +14,8 @@ namespace {
 
 constexpr std::uint64_t kMagic = 0x65746F6E2D647075;  // "upd-note", as bytes
 
-/// Another version of the program reads it: what changes here is a new `layout`.
+/// The serialised marker. Other versions of vxenstored read it, so any change requires a new
+/// `layout` number.
 struct Page {
   std::uint64_t magic;
   std::uint32_t layout;

@@ -1,5 +1,6 @@
-// What a daemon leaves to the program that follows it in a live update, and to itself if that one
-// fails: a memfd that the supervisor keeps until the requester has its answer.
+// The update marker records the progress of a live update. The old daemon writes it to a memfd,
+// which the supervisor keeps until the requester has received its reply. The new daemon reads it,
+// as does the old binary after a rollback.
 #pragma once
 
 #include <cstdint>
@@ -11,36 +12,41 @@
 
 namespace vxs::daemon {
 
-/// Its name at the supervisor.
+/// The name under which the supervisor keeps the marker.
 inline constexpr const char* kUpdateName = "update";
 
 struct UpdateNote {
   enum class Stage : std::uint32_t {
-    kPrepared = 1,   ///< the new program has not taken over yet
-    kTakenOver = 2,  ///< it has
-    kFailed = 3,     ///< the old one goes on; `text` says why
+    kPrepared = 1,   ///< The new binary has not taken over yet.
+    kTakenOver = 2,  ///< The new binary has taken over.
+    kFailed = 3,     ///< The update was rolled back. `text` contains the reason.
   };
   Stage stage = Stage::kPrepared;
-  /// The `live-update -s` to be answered. Connection 0: the next one, whoever sends it, since
-  /// oxenstored does not say who asked for the update, and that client asks once a second.
+  /// Identifies the `live-update -s` request to reply to. Connection 0 matches the next such
+  /// request from any client. This is needed because oxenstored does not record the requester,
+  /// which repeats its request once a second.
   ConnectionId connection = 0;
   std::uint64_t ordinal = 0;
-  /// The state the new program has to reproduce: the last record, Tree::state_hash(), and
-  /// store::state_hash() of the state beside it.
+  /// The state that the new daemon must recover: the last sequence number, Tree::state_hash(), and
+  /// store::state_hash() of the system state.
   Seq seq = 0;
   std::uint64_t tree_hash = 0;
   std::uint64_t system_hash = 0;
-  std::int64_t stopped_us = 0;  ///< CLOCK_MONOTONIC, when the old one stopped serving
-  std::string version{};        ///< of the old program
-  std::string text{};           ///< why it failed, as far as the new program could say; then all
+  std::int64_t stopped_us = 0;  ///< When the old daemon stopped serving (CLOCK_MONOTONIC).
+  std::string version{};        ///< Version of the old binary.
+  /// In kPrepared, the error reported by the new binary, if any. In later stages, the complete
+  /// reply for the requester.
+  std::string text{};
 
-  /// A new memfd with it. None: no memory, no descriptor.
+  /// Writes the marker to a new memfd. Returns an empty descriptor if memory or descriptors are
+  /// exhausted.
   [[nodiscard]] process::Descriptor write() const;
-  /// In place of what `fd` holds. Long texts are cut.
+  /// Overwrites the marker in `fd`. Long strings are truncated.
   [[nodiscard]] bool write_to(int fd) const;
-  /// Nothing: it is no note, or of another layout.
+  /// Returns nullopt if `fd` does not contain a marker with a supported layout.
   [[nodiscard]] static std::optional<UpdateNote> read(int fd);
-  /// The new program, which gives up: why, for the old one to tell. Nothing once it has taken over.
+  /// Records why the new binary is giving up, so that the old one can report it. Does nothing once
+  /// the new binary has taken over.
   static void tell(int fd, const std::string& why);
 };
 

@@ -15,7 +15,7 @@ namespace {
 using supervisor::UpdateRole;
 using Stage = UpdateNote::Stage;
 
-/// Why the new program did not take over, as far as the supervisor knows.
+/// Describes why the new binary did not take over, based on the supervisor's START message.
 std::string describe_failure(UpdateRole role, int status) {
   if (role == UpdateRole::kNone) return "this one died before the new one was started";
   if (role == UpdateRole::kTimedOut) return "it was not ready in time";
@@ -38,9 +38,9 @@ process::StartResult<void> UpdateStart::take_note(supervisor::Inheritance& inher
   }
   if (role_ == UpdateRole::kTrial || note_->stage == Stage::kFailed) return {};
   const bool is_prepared = note_->stage == Stage::kPrepared;
-  if (role_ == UpdateRole::kNone && !is_prepared) return {};  // it succeeded
+  if (role_ == UpdateRole::kNone && !is_prepared) return {};  // The update succeeded.
   std::string why = describe_failure(role_, inheritance.previous_status);
-  // After kTakenOver the text is the new program's OK, which nobody was told.
+  // In kTakenOver the text is the new daemon's unsent "OK" reply, not an error.
   if (is_prepared && !note_->text.empty()) why += ": " + note_->text;
   note_->stage = Stage::kFailed;
   note_->text = "The new program did not take over, the old one goes on: " + why + ".";
@@ -62,8 +62,8 @@ tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
     return tl::unexpected(std::string("its domains, watches or quotas are not the old one's"));
   }
   VXS_CRASH_POINT("trial-confirmed");
-  // Written before the supervisor is told: if the next start finds this stage and hears of no
-  // failure, it is one of the new program.
+  // Update the marker before notifying the supervisor. A daemon that later finds this stage, and is
+  // not told of a failure, can then conclude that it is the new binary.
   note_->stage = Stage::kTakenOver;
   note_->text = "OK";
   bool told = note_->write_to(file_.get());

@@ -1,6 +1,6 @@
-// Live update, the new program's half: it proves that it has the old one's state, and takes over.
-// If the new program failed, the old one starts again and says so (docs/architecture.md, "Live
-// update").
+// The start-up side of a live update. The new daemon verifies that it has recovered the old
+// daemon's state and then takes over. After a rollback, the restarted old binary reports the
+// failure. See docs/architecture.md, "Live update".
 #pragma once
 
 #include <cstdint>
@@ -18,34 +18,35 @@
 
 namespace vxs::daemon {
 
-/// The live update that led to this start, if one did. One thread.
+/// Tracks the live update, if any, that caused this daemon to be started. Not thread-safe.
 class UpdateStart {
  public:
-  /// `supervisor` may be nullptr, and outlives this object.
+  /// `supervisor` may be null. It must outlive this object.
   explicit UpdateStart(supervisor::Client* supervisor) noexcept : supervisor_(supervisor) {}
 
-  /// Takes the old program's note. Errors: this is the new program, and cannot read it.
+  /// Takes the update marker from `inherited` and reads it. Fails if this is the new binary and the
+  /// marker cannot be read.
   process::StartResult<void> take_note(supervisor::Inheritance& inheritance);
-  /// True until this program, the new one, may change anything.
+  /// Returns true while this is the new binary and it must not modify any state yet.
   [[nodiscard]] bool on_trial() const noexcept {
     return role_ == supervisor::UpdateRole::kTrial && !confirmed_;
   }
-  /// Compares what was recovered with the note, and takes over. Errors: why the old program has to
-  /// go on. REQUIRES on_trial().
+  /// Compares the recovered state with the marker and takes over if they match. On error the update
+  /// must be rolled back. Requires on_trial().
   [[nodiscard]] tl::expected<void, std::string> confirm(const store::Tree& tree,
                                                         const store::RecoveryReport& report);
-  /// Logs how the update ended. Tells `server` too, if the client that asked for it still waits.
+  /// Logs the outcome of the update, and passes it to `server` if the requester is still waiting.
   void tell_outcome(Server& server);
-  /// Requests are answered from now on: logs how long clients waited.
+  /// Logs how long clients were paused. Call this when the daemon starts serving requests.
   void log_pause(std::int64_t now_us) const;
-  /// The client has its answer.
+  /// Releases the marker once the requester has received its reply.
   void forget_note();
 
  private:
   supervisor::Client* supervisor_;
   supervisor::UpdateRole role_ = supervisor::UpdateRole::kNone;
-  bool confirmed_ = false;    ///< the supervisor knows that this program goes on
-  process::Descriptor file_;  ///< of note_, until it is forgotten
+  bool confirmed_ = false;    ///< TAKEN_OVER has been sent to the supervisor.
+  process::Descriptor file_;  ///< The memfd that contains marker_, until it is released.
   std::optional<UpdateNote> note_;
 };
 
