@@ -45,7 +45,7 @@ void Acceptor::set_room(std::size_t room) noexcept {
 
 void Acceptor::accept(int listener, Channel& daemon) {
   for (int i = 0; i < kAcceptsPerPass; ++i) {
-    if (kept_.all().size() >= room_) return rest("there is no room for more");
+    if (kept_.all().size() >= room_) return rest("descriptor limit reached");
     process::Descriptor client(::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
     if (!client) {
       if (errno == EAGAIN || errno == EWOULDBLOCK) return;
@@ -63,7 +63,7 @@ void Acceptor::accept(int listener, Channel& daemon) {
 
 void Acceptor::rest(const char* why) {
   // Rate-limited, because short-lived clients could otherwise trigger one line each.
-  const auto text = fmt::format("supervisor: no clients are accepted for now: {}", why);
+  const auto text = fmt::format("supervisor: cannot accept new clients: {}; retrying", why);
   if (const auto line = limiter_.line(0, Clock::now(), text)) spdlog::warn("{}", *line);
   pause_ = std::clamp(2 * pause_, kFirstPause, kLastPause);
   again_at_ = Clock::now() + pause_;

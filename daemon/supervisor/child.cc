@@ -124,7 +124,7 @@ process::StartResult<Child> Child::start(const Binary& binary,
   ::kill(pid, SIGKILL);
   while (::waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
   }
-  return process::start_error("cannot watch the daemon", error);
+  return process::start_error("cannot monitor the daemon process", error);
 }
 
 process::StartResult<Child> Child::adopt(pid_t pid) {
@@ -132,7 +132,7 @@ process::StartResult<Child> Child::adopt(pid_t pid) {
   // ESRCH comes from the pidfd call, and ENOENT from the /proc fallback.
   const bool is_gone = !end && (errno == ESRCH || errno == ENOENT);
   if (is_gone) end.reset(::eventfd(1, EFD_CLOEXEC));  // Immediately readable.
-  if (!end) return process::start_error("cannot watch process " + std::to_string(pid), errno);
+  if (!end) return process::start_error("cannot monitor process " + std::to_string(pid), errno);
   return Child(pid, std::move(end));
 }
 

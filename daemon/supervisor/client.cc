@@ -83,7 +83,7 @@ process::StartResult<std::unique_ptr<Client>> Client::adopt(Inheritance& inherit
   ::unsetenv(kChannelVariable);
   if (fd <= STDERR_FILENO || !is_seqpacket(fd)) {
     return process::start_error(std::string(kChannelVariable) +
-                                " names no supervisor's descriptor");
+                                " does not refer to a supervisor socket");
   }
   // After fexecve() the process name would otherwise be the descriptor number.
   (void)::prctl(PR_SET_NAME, program_invocation_short_name);
@@ -102,9 +102,9 @@ process::StartResult<void> Client::receive_inheritance(Inheritance& inheritance)
     switch (channel_.receive(message)) {
       case Channel::Received::kNothing:
         if (wait_for(channel_.fd(), POLLIN, deadline)) continue;
-        return process::start_error("the supervisor does not say what it keeps");
+        return process::start_error("timed out waiting for descriptors from the supervisor");
       case Channel::Received::kClosed:
-        return process::start_error("the supervisor died");
+        return process::start_error("the supervisor exited during start-up");
       case Channel::Received::kStrange:
         continue;
       case Channel::Received::kMessage:
@@ -121,8 +121,8 @@ process::StartResult<void> Client::receive_inheritance(Inheritance& inheritance)
     }
     if (message.type == MessageType::kKept) {
       if (!message.fd) {
-        return process::start_error("there are too few descriptors (RLIMIT_NOFILE) for " +
-                                    message.name + ", which is kept for this daemon");
+        return process::start_error("cannot receive descriptor '" + message.name +
+                                    "' from the supervisor: RLIMIT_NOFILE is too low");
       }
       kept_[message.name] = message.fd.get();
       inheritance.descriptors.push_back({message.name, std::move(message.fd)});
@@ -206,7 +206,7 @@ void Client::send_pending() {
   const bool left = channel_.send_pending([this](const std::string& name) {
     if (name == kOrderName) return order_.get();
     if (name == kProgramName) {
-      VXS_CRASH_POINT("exec-words-sent");
+      VXS_CRASH_POINT("exec-args-sent");
       return program_.get();
     }
     if (name == kRenewalName) return renewal_theirs_.get();
@@ -230,8 +230,8 @@ process::StartResult<std::map<std::string, int>> Client::hold() {
   while (channel_ && !held_ && deaths_ == asked && wait_for(channel_.fd(), POLLIN, deadline)) {
     on_readable();
   }
-  if (deaths_ != asked) return process::start_error("the supervisor died meanwhile");
-  if (!held_) return process::start_error("the supervisor does not answer");
+  if (deaths_ != asked) return process::start_error("the supervisor exited during the hot swap");
+  if (!held_) return process::start_error("the supervisor is not responding");
   return numbers_;
 }
 
@@ -243,9 +243,11 @@ process::StartResult<void> Client::hand_over(const HandOver& order) {
   order_ = std::move(*written);
   // The state stream contains descriptor numbers that are valid only in the supervisor that replied
   // to hold().
-  if (!held_) return process::start_error("the supervisor died meanwhile");
+  if (!held_) return process::start_error("the supervisor exited during the hot swap");
   channel_.queue(Message{.type = MessageType::kHandOver, .name = std::string(kOrderName)});
-  if (!drain()) return process::start_error("the supervisor died, or does not read");
+  if (!drain())
+    return process::start_error(
+        "cannot send the handover plan: the supervisor has exited or is not responding");
   VXS_CRASH_POINT("swap-hand-over-sent");
   return {};
 }
@@ -337,10 +339,9 @@ void Client::handle(Message& message) {
     if (!message.fd) {
       // The supervisor leaves a reserve (kReservedDescriptors), so the daemon must be using too
       // many descriptors for other purposes.
-      const auto line =
-          lost_.line(0, std::chrono::steady_clock::now(),
-                     "no descriptor is left for a client, whose connection is closed: raise "
-                     "LimitNOFILE of the unit");
+      const auto line = lost_.line(0, std::chrono::steady_clock::now(),
+                                   "closing a new client connection: out of file descriptors; "
+                                   "raise LimitNOFILE= in the systemd unit");
       if (line) spdlog::error("{}", *line);
       return release(message.name);
     }
@@ -363,7 +364,8 @@ void Client::tell_program() {
   if (!can_be_told(words)) {
     // A live update cannot have passed such a long command line, so it must be the original one,
     // which the new supervisor already has.
-    spdlog::warn("the command line is too long to tell the new supervisor which program runs");
+    spdlog::warn(
+        "cannot send the current binary to the new supervisor: the command line is too long");
     return;
   }
   program_.reset(::open("/proc/self/exe", O_PATH | O_CLOEXEC));
@@ -374,7 +376,7 @@ void Client::tell_program() {
 
 void Client::renew_supervisor() {
   auto pair = Channel::make_pair();
-  if (!pair) return spdlog::warn("the supervisor stays the former version: {}", pair.error().text);
+  if (!pair) return spdlog::warn("cannot update the supervisor: {}", pair.error().text);
   renewal_ = std::move(pair->first);
   renewal_theirs_ = std::move(pair->second);
   send(Message{.type = MessageType::kRenew, .name = std::string(kRenewalName)});
@@ -411,10 +413,10 @@ void Client::handle_death() {
   }
   if (renewed_) return;
   const char* const next =
-      spawned    ? "another one is started, and everybody stays connected"
-      : managed_ ? "the service manager starts both again, and everybody stays connected"
-                 : "no new client is accepted until this daemon is started again";
-  spdlog::error("the supervisor, pid {}, died: {}", supervisor_pid_, next);
+      spawned    ? "starting a new supervisor; clients stay connected"
+      : managed_ ? "the service manager will restart both processes; clients stay connected"
+                 : "new clients cannot connect until the daemon is restarted";
+  spdlog::error("supervisor (pid {}) exited unexpectedly: {}", supervisor_pid_, next);
   if (callbacks_.died) callbacks_.died(spawned);
 }
 

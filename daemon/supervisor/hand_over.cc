@@ -108,12 +108,12 @@ process::StartResult<process::Descriptor> write_hand_over(const HandOver& order)
   }
   put(text, kMark);
   if (!good || text.size() > kMaxBytes) {
-    return process::start_error("the order to hand over is too long, or has a NUL in it");
+    return process::start_error("invalid handover plan: it is too large or contains a NUL byte");
   }
   process::Descriptor file(::memfd_create("hand-over", MFD_CLOEXEC));
-  if (!file) return process::start_error("no memory for the order to hand over", errno);
+  if (!file) return process::start_error("cannot write the handover plan", errno);
   if (::write(file.get(), text.data(), text.size()) != static_cast<ssize_t>(text.size())) {
-    return process::start_error("no memory for the order to hand over", errno);
+    return process::start_error("cannot write the handover plan", errno);
   }
   return file;
 }
@@ -162,7 +162,8 @@ process::StartError become(const HandOver& order,
                            const std::function<int(const std::string&)>& find) {
   Undressed undressed;
   for (const auto& name : order.descriptors) {
-    if (!undressed.pass(find(name))) return {name + " is not kept"};
+    if (!undressed.pass(find(name)))
+      return {"cannot hand over descriptor '" + name + "': not open"};
   }
   std::vector<std::string> words = order.arguments;
   std::vector<char*> environment;
@@ -170,8 +171,8 @@ process::StartError become(const HandOver& order,
     if (!std::string_view(*entry).starts_with("VXENSTORED_")) environment.push_back(*entry);
   }
   environment.push_back(nullptr);
-  VXS_CRASH_POINT("supervisor-undressed");
-  if (!is_examined(order)) return {order.file + " is not the file that was examined"};
+  VXS_CRASH_POINT("supervisor-exec-prepared");
+  if (!is_examined(order)) return {order.file + " has changed since it was validated"};
   for (const auto& names : order.renames) {
     if (undressed.rename(names)) continue;
     return process::start_error("cannot rename " + names.first, errno).value();

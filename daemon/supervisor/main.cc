@@ -32,7 +32,7 @@ int main(int argc, char** argv) {
       spdlog::critical("supervisor: {}", ended.error().text);
     }
   } catch (const std::exception& error) {
-    spdlog::critical("supervisor: ending: {}", error.what());
+    spdlog::critical("supervisor: fatal error: {}", error.what());
   }
   logging::stop();
   return code;

@@ -147,7 +147,7 @@ inline constexpr std::string_view kProgramName = "program";
 /// Name of the descriptor attached to HANDOVER.
 inline constexpr std::string_view kOrderName = "hand-over";
 /// Name of the descriptor attached to REEXEC.
-inline constexpr std::string_view kRenewalName = "renewal";
+inline constexpr std::string_view kRenewalName = "reexec";
 
 /// HELLO flag: a service manager restarts both processes if the supervisor exits.
 inline constexpr std::uint16_t kManaged = 1;

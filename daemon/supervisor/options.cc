@@ -10,12 +10,12 @@ tl::expected<CommandLine, UsageEnd> parse_command_line(int argc, char** argv) {
   constexpr std::uint64_t kMillisecondsMax = 24ULL * 3600 * 1000;
   CommandLine result;
   Options& options = result.options;
-  CLI::App app("Run vxenstored, keep its connections, and start it again when it dies",
+  CLI::App app("Run vxenstored and restart it after a crash without disconnecting clients",
                "vxenstored-supervise");
   app.footer(
-      "vxenstored-supervise [OPTIONS] [--] COMMAND ARGS...\n"
-      "COMMAND stays in the foreground: vxenstored --no-fork ...");
-  app.set_help_flag("-H,--help", "Print this and exit");
+      "vxenstored-supervise [OPTIONS] [--] COMMAND ARGS...\nCOMMAND must stay in the foreground, "
+      "for example: vxenstored --no-fork");
+  app.set_help_flag("-H,--help", "Print this help and exit");
   app.set_version_flag("-V,--version",
                        "vxenstored-supervise " + std::string(daemon::kVersion) + "\n");
   const auto add_time = [&](const char* names, const char* help, std::chrono::milliseconds& time) {
@@ -24,13 +24,16 @@ tl::expected<CommandLine, UsageEnd> parse_command_line(int argc, char** argv) {
         ->type_name("MS")
         ->check(CLI::Range(std::uint64_t{0}, kMillisecondsMax));
   };
-  add_time("-b,--backoff-max", "Wait at most so many milliseconds before a restart (5000)",
+  add_time("-b,--backoff-max",
+           "Limit the delay before a restart to MS milliseconds (default: 5000)",
            options.backoff_max);
   add_time("-w,--watchdog",
-           "Kill a daemon that says nothing for so long (0: as the service manager has it)",
+           "Kill the daemon if it is unresponsive for MS milliseconds (default: 0, which uses "
+           "systemd's WatchdogSec= if set)",
            options.watchdog);
   add_time("-t,--start-timeout",
-           "Kill a restarted daemon that is not ready after so long (300000; 0: never)",
+           "Kill a restarted daemon that is not ready within MS milliseconds (default: 300000; 0 "
+           "disables the timeout)",
            options.start_timeout);
   app.add_flag("-s,--syslog", result.syslog, "Log to syslog instead of standard error");
   app.prefix_command();

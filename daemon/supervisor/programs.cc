@@ -17,7 +17,7 @@ void Programs::take_exec(Message& message) {
   // If the request is invalid, the current binary is restarted when the daemon exits. It then
   // detects that the new binary was never started.
   if (!message.fd || words.empty() || previous_) {
-    spdlog::error("supervisor: an order to start another program is not complete");
+    spdlog::error("supervisor: ignoring an invalid request to start a new binary");
     return;
   }
   Program named{Binary(std::move(message.fd)), std::move(words)};
@@ -38,7 +38,7 @@ void Programs::begin_trial() {
   start_flags_ = kUpdateTrial;
   trial_until_ = Clock::now() + patience_;
   timed_out_ = false;
-  VXS_CRASH_POINT("supervisor-turn");
+  VXS_CRASH_POINT("supervisor-trial-started");
 }
 
 void Programs::taken_over() {
@@ -65,8 +65,8 @@ void Programs::go_back(int status) {
   assert(is_on_trial());
   current_ = std::move(*previous_);
   end_trial();
-  spdlog::error("supervisor: the live update failed ({}); starting {} again",
-                timed_out_ ? "the new program was not ready in time" : describe_status(status),
+  spdlog::error("supervisor: live update failed ({}); rolling back to {}",
+                timed_out_ ? "the new binary was not ready in time" : describe_status(status),
                 current_.binary.path());
   start_flags_ = timed_out_ ? kUpdateFailed + kUpdateTimedOut : kUpdateFailed;
   VXS_CRASH_POINT("supervisor-falling-back");

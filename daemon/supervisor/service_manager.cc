@@ -99,7 +99,7 @@ void ServiceManager::take_passed(std::vector<KeptDescriptor>& passed) {
     if (::fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) return;  // LISTEN_FDS was too large.
     process::Descriptor owned(fd);
     if (!is_valid_name(name) || stored_.count(name) != 0) {
-      spdlog::warn("supervisor: closing descriptor {} that was passed under a name of no use", fd);
+      spdlog::warn("supervisor: closing inherited descriptor {}: invalid or duplicate name", fd);
       continue;
     }
     stored_.insert(name);
@@ -172,7 +172,7 @@ void ServiceManager::send_pending(const FindDescriptor& find) {
     }
     switch (error) {
       case 0:
-        VXS_CRASH_POINT("manager-told");
+        VXS_CRASH_POINT("manager-notified");
         continue;
       case EAGAIN:
       case ENOBUFS:
@@ -187,8 +187,8 @@ void ServiceManager::send_pending(const FindDescriptor& find) {
         return;
       default:
         spdlog::error(
-            "supervisor: the service manager does not keep {} ({}), which ends if supervisor and "
-            "daemon die",
+            "supervisor: cannot send '{}' to the service manager: {}; descriptors that it has not "
+            "stored will be lost if both the supervisor and the daemon crash",
             order.text, std::strerror(error));
     }
   }

@@ -64,7 +64,7 @@ process::Descriptor Successor::spawn() {
   if (!binary_ || arguments_.empty()) return {};
   auto pair = supervisor::Channel::make_pair();
   if (!pair) {
-    spdlog::error("no other supervisor can be started: {}", pair.error().text);
+    spdlog::error("cannot start a new supervisor: {}", pair.error().text);
     return {};
   }
   const int theirs = pair->second.get();
@@ -72,7 +72,7 @@ process::Descriptor Successor::spawn() {
       spawned_, "/proc/self/fd/" + std::to_string(binary_.get()), theirs, arguments_,
       environment_with(std::string(supervisor::kAdoptVariable) + "=" + std::to_string(theirs)));
   if (error != 0) {
-    spdlog::error("no other supervisor can be started: {}", std::strerror(error));
+    spdlog::error("cannot start a new supervisor: {}", std::strerror(error));
     return {};
   }
   return std::move(pair->first);

@@ -41,7 +41,7 @@ process::StartResult<process::Descriptor> open_signals() {
   for (const int number : kForwarded) ::sigaddset(&set, number);
   ::pthread_sigmask(SIG_BLOCK, &set, nullptr);
   process::Descriptor fd(::signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC));
-  if (!fd) return process::start_error("cannot wait for signals", errno);
+  if (!fd) return process::start_error("cannot create a signalfd", errno);
   return fd;
 }
 
@@ -102,8 +102,10 @@ Supervisor::Supervisor(const Options& options, Binary binary, process::Descripto
       housekeeping_at_(Clock::now() + kHousekeeping) {
   std::vector<KeptDescriptor> passed;
   manager_ = ServiceManager::from_environment(passed);
-  if (!passed.empty())
-    spdlog::info("supervisor: {} descriptors come from the store", passed.size());
+  if (!passed.empty()) {
+    spdlog::info("supervisor: restored {} descriptor{} from the service manager", passed.size(),
+                 passed.size() == 1 ? "" : "s");
+  }
   kept_.take_passed(std::move(passed));
   for (const auto& [name, fd] : options_.inherited) {
     kept_.keep(name, process::Descriptor(fd));
@@ -118,7 +120,7 @@ process::StartResult<void> Supervisor::adopt(int channel) {
   ucred peer{};
   socklen_t size = sizeof(peer);
   if (::getsockopt(channel, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) {
-    return process::start_error("cannot tell whose supervisor this is to be", errno);
+    return process::start_error("cannot identify the daemon to adopt", errno);
   }
   auto child = Child::adopt(peer.pid);
   if (!child) return tl::unexpected(child.error());
@@ -128,8 +130,8 @@ process::StartResult<void> Supervisor::adopt(int channel) {
   starts_ = 1;
   ever_ready_ = true;
   options_.on_ready = nullptr;
-  spdlog::warn("supervisor: going on for one that {}; the daemon is pid {}",
-               is_renewal ? "was replaced" : "died", child_.pid());
+  spdlog::warn("supervisor: resuming after a supervisor {}; adopted the running daemon (pid {})",
+               is_renewal ? "re-exec" : "crash", child_.pid());
   greet();
   return {};
 }
@@ -197,7 +199,7 @@ void Supervisor::receive() {
         handle(message);
         break;
       case Channel::Received::kStrange:
-        spdlog::warn("supervisor: the daemon sent a message that cannot be read");
+        spdlog::warn("supervisor: ignoring a malformed message from the daemon");
         break;
       case Channel::Received::kNothing:
         return;
@@ -217,7 +219,9 @@ void Supervisor::handle(Message& message) {
       return;
     case MessageType::kKeep:
       if (!message.fd) {
-        spdlog::error("supervisor: {} did not arrive: it ends when the daemon does", message.name);
+        spdlog::error(
+            "supervisor: cannot receive descriptor '{}'; it will not survive a daemon restart",
+            message.name);
         return;
       }
       VXS_CRASH_POINT("supervisor-keep-read");
@@ -317,9 +321,9 @@ void Supervisor::handle_end() {
   if (is_ready() && Clock::now() - *ready_since_ >= kServedWell) backoff_ = 0ms;
   previous_status_ = status;
   spdlog::error(
-      "supervisor: the daemon, pid {}, died ({}): everybody stays connected ({} descriptors are "
-      "kept); starting it again{}",
-      pid, describe_status(status), kept_.all().size(),
+      "supervisor: daemon (pid {}) exited unexpectedly ({}); clients stay connected ({} "
+      "descriptor{} kept); restarting{}",
+      pid, describe_status(status), kept_.all().size(), kept_.all().size() == 1 ? "" : "s",
       backoff_ == 0ms ? std::string() : " in " + std::to_string(backoff_.count()) + " ms");
   retry_later();
 }
@@ -362,7 +366,7 @@ void Supervisor::release(const std::string& name) {
 
 void Supervisor::check_times(Clock::time_point now) {
   if (const int signal = watchdog_.due_signal(now); signal != 0) {
-    spdlog::error("supervisor: the daemon hangs: killing it with {}, to start it again",
+    spdlog::error("supervisor: the daemon is not responding; sending {} to restart it",
                   signal == SIGKILL ? "SIGKILL" : "SIGABRT");
     child_.signal(signal);
   }
@@ -396,7 +400,7 @@ void Supervisor::wait() {
   // it.
   manager_.send_pending([this](const std::string& name) { return kept_.find(name); });
   channel_.send_pending([this](const std::string& name) {
-    VXS_CRASH_POINT("supervisor-handing");
+    VXS_CRASH_POINT("supervisor-sending-fd");
     return kept_.find(name);
   });
   // Re-exec only when both the daemon and the service manager have received every client.

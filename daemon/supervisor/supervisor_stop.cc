@@ -53,7 +53,7 @@ void Supervisor::handle_signal() {
     // corrected the configuration file.
     if (number == SIGHUP && !is_ready() && ever_ready_ && WIFEXITED(previous_status_) &&
         WEXITSTATUS(previous_status_) != 0 && !is_journal_failure(previous_status_)) {
-      spdlog::info("supervisor: the next daemon takes the configuration file as it is now");
+      spdlog::info("supervisor: the configuration file will be reloaded at the next restart");
       release(std::string(kConfigurationName));
     }
     // A daemon that is not ready may not have installed its signal handlers, so the signal could
@@ -72,7 +72,9 @@ void Supervisor::handle_stop(int number) {
   const bool waits = !is_ready() && !stopping_;
   stop();
   if (waits) {
-    spdlog::info("supervisor: stopping when the daemon is ready; a second signal ends it at once");
+    spdlog::info(
+        "supervisor: shutdown deferred until the daemon is ready; send the signal again to stop "
+        "immediately");
     if (!child_) restart_at_ = Clock::now();
     backoff_ = std::chrono::milliseconds(0);
   } else if (child_) {
@@ -118,8 +120,8 @@ void Supervisor::hand_over() {
   const HandOver order = *std::exchange(hand_over_, std::nullopt);
   ready_since_.reset();
   const auto find_kept = [this](const std::string& name) { return kept_.find(name); };
-  spdlog::info("supervisor: becoming {}", order.file);
-  VXS_CRASH_POINT("supervisor-becoming");
+  spdlog::info("supervisor: hot swap: executing {}", order.file);
+  VXS_CRASH_POINT("supervisor-handover-started");
   if (manager_.active()) {
     // Empty the descriptor store, because extra copies would keep connections open after the new
     // program closes them. Also disable the watchdog, because that program does not send
@@ -128,19 +130,19 @@ void Supervisor::hand_over() {
     manager_.say("WATCHDOG_USEC=0");
     if (!manager_.send_all(find_kept, kManagerPatience)) {
       spdlog::warn(
-          "supervisor: the service manager does not read: clients that {} closes may wait for "
-          "their end until the service does",
+          "supervisor: cannot clear the descriptor store: the service manager is not responding; "
+          "connections that {} closes may stay open until the service stops",
           order.file);
     }
-    VXS_CRASH_POINT("supervisor-let-go");
+    VXS_CRASH_POINT("supervisor-store-cleared");
   }
   // Handle pending signals now. Later signals are delivered to the new program.
   handle_signal();
-  const auto error =
-      stopping_ ? process::StartError{"it is to stop first"} : become(order, find_kept);
+  const auto error = stopping_ ? process::StartError{"hot swap cancelled by a shutdown request"}
+                               : become(order, find_kept);
   remove_prepared(order);
-  VXS_CRASH_POINT("supervisor-not-become");
-  spdlog::error("supervisor: {}; starting the daemon again", error.text);
+  VXS_CRASH_POINT("supervisor-exec-failed");
+  spdlog::error("supervisor: {}; restarting the daemon", error.text);
   for (const auto& [name, fd] : kept_.all()) manager_.store(name);
   if (manager_.watchdog().count() > 0) {
     manager_.say("WATCHDOG_USEC=" + std::to_string(manager_.watchdog().count()));
@@ -158,14 +160,17 @@ void Supervisor::renew() {
   // Check that the new binary runs. If it crashed after the exec, the service manager would
   // terminate the daemon and then restart the broken binary in a loop.
   if (manager_.active() && !tells_its_version(file)) {
-    return spdlog::error("supervisor: {} does not run here; going on as before", file);
+    return spdlog::error(
+        "supervisor: cannot re-execute {}: its --version check failed; continuing with the current "
+        "version",
+        file);
   }
-  spdlog::info("supervisor: becoming {} of a later version", file);
+  spdlog::info("supervisor: re-executing the updated binary {}", file);
   std::vector<std::string> variables = manager_.variables();
   variables.push_back(kept_.pass_on());
   const auto error = become_installed(file, channel.get(), std::move(variables));
   kept_.take_back();
-  spdlog::error("supervisor: {}; going on as before", error.text);
+  spdlog::error("supervisor: {}; continuing with the current version", error.text);
 }
 
 }  // namespace vxs::supervisor

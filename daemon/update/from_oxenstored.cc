@@ -235,13 +235,14 @@ std::string dump_path() { return left_file("db"); }
 
 StartResult<void> could_take_over(const config::Config& config) {
   const std::string socket = listening_socket();
-  if (socket.empty()) return start_error("no oxenstored asks: this process listens on no socket");
+  if (socket.empty())
+    return start_error("not started by oxenstored: no listening socket was inherited");
   std::error_code error;
   // The socket file may have been removed. That is not an error, because vxenstored recreates it.
   if (socket != config.socket_path &&
       !std::filesystem::equivalent(socket, config.socket_path, error)) {
-    return start_error("oxenstored serves " + socket + ", and this program is to serve " +
-                       config.socket_path);
+    return start_error("socket path mismatch: oxenstored listens on " + socket +
+                       ", but vxenstored is configured for " + config.socket_path);
   }
   if (auto made = process::prepare_directories(config); !made) return made;
   process::KeptLocks none;
@@ -267,8 +268,9 @@ std::vector<std::string> options_to_go_on(const Oxenstored& former, const config
     if (!number || *number == same.usual || ours_is_set) continue;
     const std::string word = std::string(info.name) + "=" + std::string(value);
     options.insert(options.end(), {"-Q", word});
-    notes.push_back(std::string(same.key) + " = " + std::string(value) + " of " +
-                    former.config_file + " goes on to hold; the next boot needs -Q " + word);
+    notes.push_back(std::string(same.key) + " = " + std::string(value) + " from " +
+                    former.config_file + " remains in effect; to keep it after a reboot, add -Q " +
+                    word);
   }
   const std::string_view pid_file = value_of(text, "pid-file");
   if (config.pid_file.empty() && !pid_file.empty()) {
@@ -277,9 +279,9 @@ std::vector<std::string> options_to_go_on(const Oxenstored& former, const config
   const std::string directory = config.long_directories ? "" : long_directory(tree);
   if (!directory.empty()) {
     options.insert(options.end(), {"--large-directory-replies", "on"});
-    notes.push_back(
-        "the directory " + protocol::escaped(directory) +
-        " is sent in one reply, as before; the next boot needs --large-directory-replies on");
+    notes.push_back("directory " + protocol::escaped(directory) +
+                    " needs large replies, which remain enabled; to keep them after a reboot, add "
+                    "--large-directory-replies on");
   }
   return options;
 }
@@ -291,13 +293,14 @@ process::StartError go_back(const Oxenstored& former, std::string_view why) {
   const Left left = look_at(*text);
   const process::Descriptor program(::open(left.program.c_str(), O_RDONLY | O_CLOEXEC));
   if (!program || !is_program_with(program.get(), kDumpWords)) {
-    return {"there is no oxenstored at '" + protocol::escaped(left.program) + "'"};
+    return {"cannot find an oxenstored binary at '" + protocol::escaped(left.program) + "'"};
   }
   // Without the listening socket, oxenstored would run alongside the real daemon and serve no
   // clients.
-  if (listening_socket().empty()) return {"this process was no oxenstored"};
+  if (listening_socket().empty())
+    return {"not started by oxenstored: no listening socket was inherited"};
   tell_requester(left.clients, why);
-  spdlog::error("live update: {}; {} goes on", why, left.program);
+  spdlog::error("live update: {}; resuming {}", why, left.program);
   logging::stop();
   supervisor::HandOver order{.file = left.program, .arguments = former.own};
   order.arguments.front() = left.program;

@@ -160,7 +160,7 @@ StartResult<store::migration::Exported> write_stream(const Estate& estate) {
     (void)estate.env.remove_file(unfinished);
     return start_error(done.error().what);
   }
-  VXS_CRASH_POINT("swap-stream-named");
+  VXS_CRASH_POINT("swap-stream-renamed");
   return std::move(*exported);
 }
 

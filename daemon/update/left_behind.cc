@@ -33,12 +33,13 @@ std::string left_file(const std::string& name) {
 tl::expected<void, std::string> check_socket(int fd, bool listening) {
   const std::string name = "descriptor " + std::to_string(fd);
   const auto domain = option_of(fd, SO_DOMAIN);
-  if (!domain) return tl::unexpected(name + " is no socket: " + std::strerror(errno));
+  if (!domain) return tl::unexpected(name + " is not a socket: " + std::strerror(errno));
   if (domain != AF_UNIX || option_of(fd, SO_TYPE) != SOCK_STREAM) {
-    return tl::unexpected(name + " is no stream socket of this machine");
+    return tl::unexpected(name + " is not a Unix stream socket");
   }
   if ((option_of(fd, SO_ACCEPTCONN) != 0) != listening) {
-    return tl::unexpected(name + (listening ? " does not listen" : " listens"));
+    return tl::unexpected(name + (listening ? " is not a listening socket"
+                                            : " is a listening socket, not a connection"));
   }
   return {};
 }

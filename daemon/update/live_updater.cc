@@ -62,11 +62,12 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
   }
   const auto note = process::read_elf_note(program.get());
   spdlog::info("live update to {} ({})", protocol::escaped(order.file),
-               note ? "a vxenstored" : "another program");
+               note ? "vxenstored" : "not vxenstored");
   if (!note) {
     if (swap_ == nullptr) {
       return tl::make_unexpected(
-          "The file is no vxenstored, and handing over to another xenstored is not available.");
+          "The file is not a vxenstored binary, and a hot swap to another xenstored is not "
+          "available.");
     }
     auto begun = swap_->begin(order, std::move(program));
     swapping_ = begun.has_value();
@@ -74,16 +75,17 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
     return begun;
   }
   if (note->state_format < kOwnElfNote.state_format) {
-    return tl::unexpected(fmt::format(
-        "The file is an older vxenstored: it knows state of format {}, and this one's is {}.",
-        note->state_format, kOwnElfNote.state_format));
+    return tl::unexpected(
+        fmt::format("The file is an older vxenstored: it supports state format {}, but the running "
+                    "daemon uses format {}.",
+                    note->state_format, kOwnElfNote.state_format));
   }
   if (note->session_area < kOwnElfNote.session_area ||
       note->oldest_session_area > kOwnElfNote.session_area) {
-    return tl::unexpected(fmt::format(
-        "The file is {} vxenstored: it cannot take up the connections of this one. Stop the daemon "
-        "and start the new one instead.",
-        note->session_area < kOwnElfNote.session_area ? "an older" : "a newer"));
+    return tl::unexpected(
+        fmt::format("The file is {} vxenstored that cannot restore the running daemon's "
+                    "connections. Stop the daemon and start the new binary instead.",
+                    note->session_area < kOwnElfNote.session_area ? "an older" : "a newer"));
   }
   if (note->protocol < kOwnElfNote.protocol) {
     return tl::unexpected(fmt::format(
@@ -132,7 +134,7 @@ bool LiveUpdater::pass() {
   if (!order_) return false;
   if (hooks_.checkpoint_busy()) {
     if (std::chrono::steady_clock::now() < written_by_) return true;
-    fail("The checkpoint that the new program begins with was not written in time.");
+    fail("Timed out writing a checkpoint before the update.");
     return false;
   }
   // A checkpoint is optional. It shortens the pause, because the new daemon has fewer records to
@@ -158,21 +160,22 @@ void LiveUpdater::hand_over() {
   note->ordinal = order_->ordinal;
   note->version = kVersion;
   const auto fd = note->write();
-  if (!fd) return fail("There is no memory for a note to the new program.");
+  if (!fd) return fail("Cannot create the update marker: out of memory or file descriptors.");
   (void)supervisor_->keep(kUpdateName, fd.get());
-  VXS_CRASH_POINT("update-noted");
+  VXS_CRASH_POINT("update-marker-stored");
   if (!supervisor_->exec(std::move(program_), words(), patience_, same_formats_)) {
     supervisor_->release(kUpdateName);
-    return fail("The supervisor does not hear what program to start.");
+    return fail(
+        "Cannot send the new binary to the supervisor: the supervisor is not responding, or the "
+        "command line is too long.");
   }
   VXS_CRASH_POINT("update-exec-sent");
   timespec now{};
   ::clock_gettime(CLOCK_MONOTONIC, &now);
   const auto now_us =
       static_cast<double>(now.tv_sec) * 1e6 + static_cast<double>(now.tv_nsec) / 1e3;
-  spdlog::info(
-      "live update: the old one stopped within {:.1f} ms at Seq {}; the new program is to go on",
-      (now_us - static_cast<double>(note->stopped_us)) / 1e3, note->seq);
+  spdlog::info("live update: stopped in {:.1f} ms at #{}; handing over to the new binary",
+               (now_us - static_cast<double>(note->stopped_us)) / 1e3, note->seq);
   logging::stop();
   // Exit without cleaning up. The new daemon recovers the state exactly as it would after SIGKILL.
   ::_exit(kHandedOver);

@@ -35,10 +35,10 @@ namespace {
 std::string no_successor() {
   const std::string names = swap::installed_daemons();
   return fmt::format(
-      "The file is no xenstored that can go on for this one: all connections would end, and the "
-      "store would be empty. oxenstored cannot, and what a script starts cannot be examined. Name "
-      "the program of a C xenstored itself{}{}.",
-      names.empty() ? "" : ", that of the running Xen: ", names);
+      "The file is not a xenstored binary that can take over: all connections and the contents of "
+      "the store would be lost. oxenstored and wrapper scripts are not supported. Specify the C "
+      "xenstored binary itself{}{}.",
+      names.empty() ? "" : ", matching the running Xen version: ", names);
 }
 
 }  // namespace
@@ -48,8 +48,8 @@ tl::expected<void, std::string> StockUpdate::begin(const UpdateOrder& order,
   if (!swap::takes_over(binary.get())) return tl::unexpected(no_successor());
   if (world_.hypervisor == nullptr) {
     return tl::make_unexpected(
-        "This daemon serves without Xen, and a C xenstored does not start without it: all "
-        "connections would end, and the store would be empty.");
+        "The daemon is running without Xen, which C xenstored requires: all connections and the "
+        "contents of the store would be lost.");
   }
   if (order.version == 2U && !swap::reads_version_2(binary.get()))
     return tl::make_unexpected(kVersionNotSupported);
@@ -61,7 +61,7 @@ tl::expected<void, std::string> StockUpdate::begin(const UpdateOrder& order,
   const Connection* requester = world_.server.find_connection(order.connection);
   if (!order.force && requester != nullptr && !requester->branches.empty()) {
     return tl::make_unexpected(
-        "This connection has a transaction open, which could not end before the answer. "
+        "This connection has an open transaction, which cannot finish while the update is pending. "
         "Try again.");
   }
   order_ = order;
@@ -116,7 +116,7 @@ tl::expected<bool, std::string> StockUpdate::transactions_are_over() const {
 std::string StockUpdate::go() {
   struct stat status {};
   if (::stat(order_->file.c_str(), &status) != 0 || supervisor::identity_of(status) != identity_) {
-    return "The file was replaced after it had been examined. Try again.";
+    return "The file has changed since it was validated. Try again.";
   }
   if (const auto checked = check_no_half_made_domain(); !checked) return checked.error();
   // The event channel ports stay bound only while a descriptor for their handle remains open.
@@ -129,11 +129,11 @@ std::string StockUpdate::go() {
   }
   VXS_CRASH_POINT("swap-held");
   auto done = world_.come_to_rest();
-  VXS_CRASH_POINT("swap-at-rest");
+  VXS_CRASH_POINT("swap-quiesced");
   if (done) done = check_no_half_made_domain();
   if (done) done = write(*numbers).map_error([](const auto& error) { return error.text; });
   if (done) {
-    spdlog::info("live update: ending; the supervisor becomes {}", order_->file);
+    spdlog::info("live update: exiting; the supervisor will execute {}", order_->file);
     // Release the locks explicitly. C xenstored exits if it cannot lock the pid file, and the
     // service manager may hold copies of the locked descriptors for a little longer.
     for (const char* lock : {process::kStateLock, process::kJournalLock, process::kPidFileLock,
@@ -142,11 +142,13 @@ std::string StockUpdate::go() {
     }
     end(EXIT_SUCCESS);
   }
-  spdlog::error("live update: {}; going on as after a restart", done.error());
+  spdlog::error("live update: {}; restarting the daemon", done.error());
   if (!world_.supervisor.await_supervisor()) {
     world_.supervisor.managed()
-        ? spdlog::error("live update: the supervisor is gone; the service manager is to start both")
-        : spdlog::critical("live update: nobody is there to start this daemon again");
+        ? spdlog::error(
+              "live update: the supervisor has exited; the service manager will restart both "
+              "processes")
+        : spdlog::critical("live update: cannot restart the daemon: no supervisor is running");
   }
   end(EXIT_FAILURE);
 }
@@ -183,15 +185,17 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
       .features = features};
   if (world_.hypervisor != nullptr) estate.descriptors.event_fd = pass_on(kEventsName);
   if (world_.rings != nullptr) estate.connections = world_.rings->hand_over(features);
-  VXS_CRASH_POINT("swap-rings-let-go");
+  VXS_CRASH_POINT("swap-rings-released");
   for (const SessionSlot* slot : world_.sessions.open_slots()) {
     if (slot->kind() == SessionKind::kRing) {
       if (auto live = waiting_ring(*slot)) estate.connections.push_back(std::move(*live));
       continue;
     }
     if (swap::owes_long_reply(*slot)) {
-      spdlog::warn("live update: pid {} loses its connection: it did not read a long directory",
-                   slot->peer().pid);
+      spdlog::warn(
+          "live update: disconnecting pid {}: its unread large directory reply cannot be "
+          "transferred",
+          slot->peer().pid);
       continue;
     }
     LiveConnection live = swap::read_slot(*slot);
@@ -205,11 +209,12 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   const auto exported = swap::write_stream(estate);
   if (!exported) return tl::unexpected(exported.error());
   for (const auto& loss : exported->losses) {
-    spdlog::warn("live update: not carried: {}", store::migration::describe(loss));
+    spdlog::warn("live update: not transferred: {}", store::migration::describe(loss));
   }
-  spdlog::info("live update: {}: {} nodes, {} connections with {} watches; {} not carried",
-               swap::stream_path(), exported->nodes, exported->connections, exported->watches,
-               exported->losses.size());
+  spdlog::info(
+      "live update: wrote {} (nodes: {}, connections: {}, watches: {}, not transferred: {})",
+      swap::stream_path(), exported->nodes, exported->connections, exported->watches,
+      exported->losses.size());
   auto renaming =
       swap::prepare_end(world_.env, world_.config.journal_dir,
                         world_.meta(world_.server.journal().last_seq() + 1), world_.empty_tree());
@@ -217,7 +222,7 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   order.renames.push_back(std::move(*renaming));
   VXS_CRASH_POINT("swap-end-prepared");
   tell_next();
-  VXS_CRASH_POINT("swap-noted");
+  VXS_CRASH_POINT("swap-marker-stored");
   auto handed_over = world_.supervisor.hand_over(order);
   // Remove the staged checkpoint, or the next start would conclude that the daemon crashed while
   // writing it.
@@ -232,10 +237,10 @@ tl::expected<void, std::string> StockUpdate::check_no_half_made_domain() const {
         account->level(config::Quota::kNodes).now == 0) {
       continue;
     }
-    return tl::unexpected(fmt::format(
-        "Domain {} owns nodes and is not introduced: xenstored would end itself over them. Try "
-        "again when it runs.",
-        owner.domid));
+    return tl::unexpected(
+        fmt::format("Domain {} owns nodes but has not been introduced, which would make C "
+                    "xenstored abort. Try again when the domain is running.",
+                    owner.domid));
   }
   return {};
 }

@@ -22,6 +22,7 @@
 #include "daemon/update/left_behind.hh"
 #include "daemon/update/slot_stream.hh"
 #include "daemon/xen/xen_hypervisor.hh"
+#include "store/byte_size.hh"
 #include "store/crash_point.hh"
 #include "store/history/history_options.hh"
 #include "store/journal/checkpoint.hh"
@@ -100,7 +101,7 @@ class TakeOver {
     if (!loaded) {
       old_is_damaged_ = true;
       last += kUnknownNumbers;
-      note(fmt::format("the journal of an earlier time cannot be read ({}); it goes to {}/{}",
+      note(fmt::format("cannot read the existing journal ({}); moving it to {}/{}",
                        loaded.error().message, config_.journal_dir, kSetAside));
     }
     if (config_.history && beginning_.env.exists(config_.history_dir())) {
@@ -138,7 +139,7 @@ class TakeOver {
       for (const daemon::DomainInfo& info : beginning_.xen->domains) identify(info);
     }
     if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
-      return start_error(out_.stream + ": the listening socket: " + checked.error());
+      return start_error(out_.stream + ": invalid listening socket: " + checked.error());
     }
     return beginning_.oxenstored != nullptr ? go_on_for_oxenstored() : StartResult<void>();
   }
@@ -148,7 +149,7 @@ class TakeOver {
     const bool has_rings =
         std::any_of(all.begin(), all.end(), [](const auto& one) { return one.ring.has_value(); });
     if (has_rings && !beginning_.xen) {
-      return start_error("there are guests, and this program cannot serve them without Xen");
+      return start_error("cannot take over guest connections: Xen is not available");
     }
     // Remove the node that contains the path of oxenstored.
     (void)beginning_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
@@ -201,7 +202,7 @@ class TakeOver {
         continue;
       }
       if (const auto added = add(one, number); !added) {
-        note(fmt::format("connection {} ends here: {}", one.id, added.error()));
+        note(fmt::format("dropping connection {}: {}", one.id, added.error()));
         imported_.system.connections.erase(one.id);
         continue;
       }
@@ -218,7 +219,8 @@ class TakeOver {
   tl::expected<void, std::string> add(const LiveConnection& client, std::uint64_t number) {
     if (auto checked = check_socket(client.fd, false); !checked) return checked;
     if (!sockets_.insert(client.fd).second) {
-      return tl::unexpected(fmt::format("descriptor {} is another one's too", client.fd));
+      return tl::unexpected(
+          fmt::format("descriptor {} is already used by another connection", client.fd));
     }
     ucred peer{};
     socklen_t size = sizeof peer;
@@ -231,11 +233,12 @@ class TakeOver {
                                                  .uid = peer.uid,
                                                  .features = daemon::kSocketFeatures,
                                                  .command = {}}});
-    if (!slot) return tl::make_unexpected("there is no room for it in the session area");
+    if (!slot) return tl::make_unexpected("the session area is full");
     if (fill_slot(client, next_tx(), **slot)) return {};
     area_->close_slot(**slot);
-    return tl::unexpected(fmt::format("{} bytes of requests and {} of replies are too many",
-                                      client.input.size(), client.output.size()));
+    return tl::unexpected(fmt::format("too much pending data ({} of requests, {} of replies)",
+                                      store::format_size(client.input.size()),
+                                      store::format_size(client.output.size())));
   }
 
   /// Creates a session slot for a ring. The ring indices are in the shared page, so processing
@@ -266,7 +269,7 @@ class TakeOver {
     if (!beginning_.xen) return;
     const int fd = imported_.descriptors.event_fd;
     if (const auto checked = daemon::check_event_device(fd); !checked) {
-      note("the event channels are bound anew: " + checked.error());
+      note("rebinding the event channels: " + checked.error());
       return;
     }
     wanted.insert(fd);
@@ -315,8 +318,8 @@ class TakeOver {
             ? "from oxenstored"
             : fmt::format("stream version {}", static_cast<unsigned>(imported_.version));
     out_.summary =
-        fmt::format("{}: {} nodes, {} watches, {} domains, {} clients; they go on at Seq {}", from,
-                    imported_.nodes, imported_.watches, imported_.system.domains.size(),
+        fmt::format("{} (nodes: {}, watches: {}, domains: {}, clients: {}); continuing at #{}",
+                    from, imported_.nodes, imported_.watches, imported_.system.domains.size(),
                     sockets_.size(), meta_.seq);
   }
 
@@ -340,7 +343,7 @@ StartResult<TakenOver> take_over(const config::Config& config, Beginning beginni
   try {
     return TakeOver(config, std::move(beginning)).run();
   } catch (const std::bad_alloc&) {
-    return start_error("there is no memory for the state");
+    return start_error("cannot import the state: out of memory");
   }
 }
 

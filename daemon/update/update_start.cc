@@ -17,10 +17,11 @@ using Stage = UpdateNote::Stage;
 
 /// Describes why the new binary did not take over, based on the supervisor's START message.
 std::string describe_failure(UpdateRole role, int status) {
-  if (role == UpdateRole::kNone) return "this one died before the new one was started";
-  if (role == UpdateRole::kTimedOut) return "it was not ready in time";
-  if (WIFSIGNALED(status)) return fmt::format("it died of signal {}", WTERMSIG(status));
-  return fmt::format("it ended with status {}", WEXITSTATUS(status));
+  if (role == UpdateRole::kNone) return "the old daemon crashed before the new binary was started";
+  if (role == UpdateRole::kTimedOut) return "the new binary was not ready in time";
+  if (WIFSIGNALED(status))
+    return fmt::format("the new binary was killed by signal {}", WTERMSIG(status));
+  return fmt::format("the new binary exited with status {}", WEXITSTATUS(status));
 }
 
 }  // namespace
@@ -31,7 +32,7 @@ process::StartResult<void> UpdateStart::take_note(supervisor::Inheritance& inher
   if (file_) note_ = UpdateNote::read(file_.get());
   if (!note_) {
     if (role_ == UpdateRole::kTrial) {
-      return process::start_error("what the old program left cannot be read");
+      return process::start_error("cannot read the update marker from the old daemon");
     }
     if (file_) supervisor_->release(kUpdateName);
     return {};
@@ -43,7 +44,7 @@ process::StartResult<void> UpdateStart::take_note(supervisor::Inheritance& inher
   // In kTakenOver the text is the new daemon's unsent "OK" reply, not an error.
   if (is_prepared && !note_->text.empty()) why += ": " + note_->text;
   note_->stage = Stage::kFailed;
-  note_->text = "The new program did not take over, the old one goes on: " + why + ".";
+  note_->text = "The update failed and was rolled back: " + why + ".";
   (void)note_->write_to(file_.get());
   return {};
 }
@@ -52,14 +53,16 @@ tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
                                                      const store::RecoveryReport& report) {
   assert(on_trial());
   if (report.last_seq != note_->seq) {
-    return tl::unexpected(fmt::format("its state is that at Seq {}, and the old one's at {}",
-                                      report.last_seq, note_->seq));
+    return tl::unexpected(
+        fmt::format("recovered the state at #{}, but the old daemon stopped at #{}",
+                    report.last_seq, note_->seq));
   }
   if (tree.state_hash() != note_->tree_hash) {
-    return tl::unexpected(std::string("its tree is not the old one's"));
+    return tl::unexpected(std::string("the recovered tree differs from the old daemon's"));
   }
   if (store::state_hash(report.system) != note_->system_hash) {
-    return tl::unexpected(std::string("its domains, watches or quotas are not the old one's"));
+    return tl::unexpected(
+        std::string("the recovered domains, watches or quotas differ from the old daemon's"));
   }
   VXS_CRASH_POINT("trial-confirmed");
   // Update the marker before notifying the supervisor. A daemon that later finds this stage, and is
@@ -70,7 +73,7 @@ tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
   VXS_CRASH_POINT("trial-marked");
   told = told && supervisor_->taken_over();
   VXS_CRASH_POINT("trial-taken-over");
-  if (!told) return tl::unexpected(std::string("it could not tell the supervisor"));
+  if (!told) return tl::unexpected(std::string("cannot confirm the takeover to the supervisor"));
   confirmed_ = true;
   return {};
 }
@@ -78,7 +81,7 @@ tl::expected<void, std::string> UpdateStart::confirm(const store::Tree& tree,
 void UpdateStart::tell_outcome(Server& server) {
   if (!note_) return;
   if (role_ == UpdateRole::kTrial) {
-    spdlog::info("live update: took over from version {} at Seq {}", note_->version, note_->seq);
+    spdlog::info("live update: took over from version {} at #{}", note_->version, note_->seq);
   } else if (note_->stage == Stage::kFailed) {
     spdlog::error("live update: {}", note_->text);
   }

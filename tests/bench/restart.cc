@@ -133,7 +133,7 @@ class Host {
  private:
   void read_log(Run& run, Clock::time_point killed) const {
     std::string log = supervised_.log();
-    for (int i = 0; i < 100 && log.rfind("starting it again") > log.rfind("ms per step: "); ++i) {
+    for (int i = 0; i < 100 && log.rfind("kept); restarting") > log.rfind("ms per step: "); ++i) {
       ::usleep(10'000);
       log = supervised_.log();
     }

@@ -157,7 +157,7 @@ class Host {
     run.waited_ms = waited_for_processor_ms(now);
     const std::string log = supervised_.log();
     run.daemon_ms = last_after(log, "clients waited ", " ms");
-    run.stopping = last_after(log, "the old one stopped within ", " ms");
+    run.stopping = last_after(log, "live update: stopped in ", " ms");
     run.steps = last_after(log, "ms per step: ", "\n");
     return run;
   }

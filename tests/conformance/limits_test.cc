@@ -433,7 +433,8 @@ TEST_P(NoRoom, Bug_ClientsWaitAndAreServedWhenOthersAreGone) {
   }
   // Each of them would have had a line of each kind.
   const auto periods = 1 + (std::chrono::steady_clock::now() - begin) / seconds(10);
-  for (const char* const text : {"no clients are accepted", "there is no room", "no descriptor"}) {
+  for (const char* const text :
+       {"cannot accept new clients", "descriptor limit reached", "out of file descriptors"}) {
     EXPECT_LE(lines(text), 1 + periods) << text;
   }
   EXPECT_EQ(clients.back().write("/b", "w"), kOk);

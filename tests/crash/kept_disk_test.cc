@@ -403,10 +403,11 @@ TEST_P(HangingDiskTest, Bug_ADaemonThatWaitsForTheDiskIsNotKilledForItsSilence) 
   send_all(1);
   ASSERT_TRUE(support::eventually([&] { return disk_->struck != 0; }));
   process_->process().signal(SIGTERM);
-  ASSERT_TRUE(support::eventually(
-      [&] { return says("the latest records are not durable") || says("the daemon hangs"); }));
+  ASSERT_TRUE(support::eventually([&] {
+    return says("the latest records are not durable") || says("the daemon is not responding");
+  }));
   disk_->kind = DiskFaultKind::kNone;
-  EXPECT_FALSE(says("the daemon hangs"));
+  EXPECT_FALSE(says("the daemon is not responding"));
   EXPECT_EQ(process_->process().wait(support::kPatience), std::optional<int>(0));
 }
 

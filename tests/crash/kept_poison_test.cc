@@ -32,7 +32,8 @@ VxenstoredOptions with_planted_bug() {
   return options;
 }
 
-std::size_t deaths(const SupervisedDaemon& process, const std::string& of = "died (signal") {
+std::size_t deaths(const SupervisedDaemon& process,
+                   const std::string& of = "exited unexpectedly (signal") {
   const std::string output = process.output();
   std::size_t count = 0;
   for (std::size_t at = 0; (at = output.find(of, at)) != std::string::npos; ++at) ++count;
@@ -202,7 +203,7 @@ TEST(KeptShortLives, Bug_ACheckpointThatEndsTheDaemonLeavesTheNextOneTimeToServe
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
             "");
-  const auto died_of_it = [&] { return deaths(supervisor, "died (signal 6"); };
+  const auto died_of_it = [&] { return deaths(supervisor, "exited unexpectedly (signal 6"); };
   // The daemon that follows such a death tries again after ten seconds.
   const auto is_spared = [&, began = std::chrono::steady_clock::now()] {
     const auto died = static_cast<std::int64_t>(died_of_it());

@@ -166,7 +166,7 @@ TEST_P(StoppedRings, ADaemonThatIsKilledWhileItStopsCostsNothing) {
     if (HasFatalFailure()) return;
     die_at(point);
     stop();
-    EXPECT_NE(process_.output().find("died (signal 5)"), std::string::npos);
+    EXPECT_NE(process_.output().find("exited unexpectedly (signal 5)"), std::string::npos);
     start();
     end_everything(guest, point);
   }

@@ -193,8 +193,8 @@ bool Killer::is_done() const {
 std::string Killer::points() const {
   if (!plan_) return "";
   // SIGTRAP, as the supervisor tells.
-  const std::size_t deaths = host_.count_in_output("died (signal 5)") +
-                             host_.count_in_output("the live update failed (signal 5)");
+  const std::size_t deaths = host_.count_in_output("exited unexpectedly (signal 5)") +
+                             host_.count_in_output("live update failed (signal 5)");
   if (deaths != plan_->told()) {
     throw Violation(std::to_string(deaths) + " daemons died at crash points, " +
                     std::to_string(plan_->told()) + " should have");

@@ -27,13 +27,14 @@ bool supervisor_comes_by(When when) {
 // What the answer of `live-update -s` has to have in it.
 std::string expected_answer(const ListedPoint& point) {
   if (point.when == When::kCheckpoint) return "Not in live-update session.";
-  if (point.name == "exec-words-sent" || point.name == "update-noted") {
-    return "this one died before the new one was started";
+  if (point.name == "exec-args-sent" || point.name == "update-marker-stored") {
+    return "the old daemon crashed before the new binary was started";
   }
   const bool of_new_program =
       point.when == When::kStart || point.when == When::kTrial || point.when == When::kOutcome;
   // READY is what lets the old program go.
-  return of_new_program && point.name != "ready-sent" ? "it died of signal 5" : "OK";
+  return of_new_program && point.name != "ready-sent" ? "the new binary was killed by signal 5"
+                                                      : "OK";
 }
 
 // The command line of a process, with one blank between words.
@@ -133,7 +134,8 @@ std::string PointPlan::judge_update(const std::string& answer) {
   if (answer.find(expected) != std::string::npos) return "";
   // The supervisor stood still, and the new program may have been ready before it was killed.
   const bool may_be_killed = current_->point.when == When::kSupervisorTrial;
-  if (may_be_killed && answer.find("it died of signal 9") != std::string::npos) return "";
+  if (may_be_killed && answer.find("the new binary was killed by signal 9") != std::string::npos)
+    return "";
   return "dead at " + current_->point.name + ", the live update says: " + answer;
 }
 

@@ -53,7 +53,7 @@ TEST_F(LiveUpdaterTest, Bug_H5_ACheckpointThatHangsIsWaitedForAsLongAsToldOnly) 
   }
   const auto answer = take(requester);
   ASSERT_EQ(answer.size(), 1U);
-  EXPECT_EQ(answer[0], "The checkpoint that the new program begins with was not written in time.");
+  EXPECT_EQ(answer[0], "Timed out writing a checkpoint before the update.");
   EXPECT_GE(std::chrono::steady_clock::now() - begun, 1s);
   EXPECT_EQ(checkpoints + stops, 0);
   // The next one finds a disk that works.

@@ -164,7 +164,7 @@ TEST_F(LiveUpdateGuests, H4_A24_TheRingOfDom0sKernelCanAskForOne) {
   EXPECT_EQ(ask(next), zstrings({"OK"}));
   EXPECT_EQ(program(), next);
   let_dummy("inherited exit 7");
-  EXPECT_THAT(ask(dummy()), HasSubstr("The new program did not take over, the old one goes on"));
+  EXPECT_THAT(ask(dummy()), HasSubstr("The update failed and was rolled back"));
   EXPECT_EQ(program(), next);
   EXPECT_EQ(commit(kernel, tx), "");
   EXPECT_EQ(read(kernel, "/kernel"), "1");

@@ -59,7 +59,7 @@ class LiveUpdateRefused : public LiveUpdate {
     const pid_t before = daemon();
     const Result result = update(std::move(words));
     EXPECT_EQ(result.code, 3);
-    EXPECT_THAT(result.output, HasSubstr("The new program did not take over, the old one goes on"));
+    EXPECT_THAT(result.output, HasSubstr("The update failed and was rolled back"));
     EXPECT_THAT(result.output, HasSubstr(why));
     expect_the_old_one_goes_on(before);
     session.expect_nothing_lost();
@@ -85,7 +85,7 @@ TEST_F(LiveUpdateRefused, H4_AFileThatIsNotThereOrNotExecutable) {
 
 // It ended itself, and the host's store was empty.
 TEST_F(LiveUpdateRefused, Bug_ACDaemonWhereThereIsNoXen) {
-  expect_refusal({support::xen_program("xenstored")}, "This daemon serves without Xen");
+  expect_refusal({support::xen_program("xenstored")}, "The daemon is running without Xen");
 }
 
 TEST_F(LiveUpdateRefused, H4_AnotherLiveUpdateSession) {
@@ -100,11 +100,11 @@ TEST_F(LiveUpdateRefused, Bug_H5_AProgramThatNeverGetsAsFarAsToServe) {
   for (const std::string when : {"at-once", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
     let_dummy(when + " exit 7");
-    expect_fall_back({dummy()}, "it ended with status 7");
+    expect_fall_back({dummy()}, "the new binary exited with status 7");
     let_dummy(when + " exit 0");
-    expect_fall_back({dummy()}, "it ended with status 0");
+    expect_fall_back({dummy()}, "the new binary exited with status 0");
     let_dummy(when + " signal 9");
-    expect_fall_back({dummy()}, "it died of signal 9");
+    expect_fall_back({dummy()}, "the new binary was killed by signal 9");
   }
 }
 
@@ -117,7 +117,7 @@ TEST_F(LiveUpdateRefused, Bug_H5_OursThatFailsOnceItTookOver) {
                     "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
                         supervisor.journal_dir() + " --pid-file " + not_written,
                     copy_of_ours("next")},
-                   "it ended with status 1.");
+                   "the new binary exited with status 1.");
 }
 
 // Their clients would have lost their connections, or the successor what it cannot read.
@@ -139,14 +139,15 @@ TEST_F(LiveUpdateRefused, H5_AVxenstoredOfAnotherTime) {
     return path;
   };
   expect_refusal({copy_with("old-state", [](Note& note) { --note.state_format; })},
-                 "The file is an older vxenstored: it knows state of format");
+                 "The file is an older vxenstored: it supports state format");
   expect_refusal({copy_with("old-protocol", [](Note& note) { --note.protocol; })},
                  "The file uses supervisor protocol version 1");
-  expect_refusal({copy_with("older", [](Note& note) { --note.session_area; })},
-                 "The file is an older vxenstored: it cannot take up the connections of this one.");
+  expect_refusal(
+      {copy_with("older", [](Note& note) { --note.session_area; })},
+      "The file is an older vxenstored that cannot restore the running daemon's connections.");
   expect_refusal(
       {copy_with("newer", [](Note& note) { note.oldest_session_area = ++note.session_area; })},
-      "The file is a newer vxenstored: it cannot take up the connections of this one.");
+      "The file is a newer vxenstored that cannot restore the running daemon's connections.");
 }
 
 TEST_F(LiveUpdateRefused, H5_AProgramThatIsCutShort) {
@@ -160,7 +161,7 @@ TEST_F(LiveUpdateRefused, H5_AnotherJournalIsAnotherState) {
                     "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
                         supervisor.dir() + "/other",
                     copy_of_ours("next")},
-                   "its state is that at Seq 0");
+                   "recovered the state at #0");
 }
 
 TEST_F(LiveUpdateRefused, H5_OptionsThatWouldEndConnections) {
@@ -172,7 +173,8 @@ TEST_F(LiveUpdateRefused, H5_OptionsThatWouldEndConnections) {
 }
 
 TEST_F(LiveUpdateRefused, H5_OptionsThatAreNone) {
-  expect_fall_back({"-c", "--nonsense", copy_of_ours("next")}, "it ended with status 1: ");
+  expect_fall_back({"-c", "--nonsense", copy_of_ours("next")},
+                   "the new binary exited with status 1: ");
 }
 
 // Equal numbers of records, and another tree.
@@ -200,7 +202,7 @@ TEST_F(LiveUpdateRefused, H5_AnotherTreeAtTheSameSeq) {
        "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " + other.journal_dir(),
        copy_of_ours("next")});
   EXPECT_EQ(result.code, 3);
-  EXPECT_THAT(result.output, HasSubstr("its tree is not the old one's"));
+  EXPECT_THAT(result.output, HasSubstr("the recovered tree differs from the old daemon's"));
   expect_the_old_one_goes_on(before);
   EXPECT_EQ(read(here, "/value"), "one");
   EXPECT_TRUE(contents(other.journal_dir()) == journal) << "a new program writes nothing before";
@@ -234,7 +236,7 @@ TEST_F(LiveUpdateHangs, Bug_H5_AProgramThatHangsIsEnded) {
   for (const std::string when : {"at-once", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
     let_dummy(when + " hang");
-    expect_fall_back({dummy()}, "it was not ready in time");
+    expect_fall_back({dummy()}, "the new binary was not ready in time");
   }
 }
 

@@ -78,8 +78,9 @@ TEST_F(LiveUpdate, Bug_TheNextSupervisorStartsTheNewProgramToo) {
   ASSERT_EQ(update({next}).code, 0);
   const pid_t served_by = daemon();
   ASSERT_EQ(::kill(supervisor.pid(), SIGKILL), 0);
-  ASSERT_TRUE(eventually(
-      [&] { return supervisor.output().find("going on for one that died") != std::string::npos; }));
+  ASSERT_TRUE(eventually([&] {
+    return supervisor.output().find("resuming after a supervisor crash") != std::string::npos;
+  }));
   EXPECT_EQ(read(one, "/a"), "1");
   std::this_thread::sleep_for(200ms);  // it is being told what there is
   ASSERT_EQ(::kill(served_by, SIGKILL), 0);

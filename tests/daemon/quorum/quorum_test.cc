@@ -101,7 +101,7 @@ TEST_F(Quorum, AfterAKillNobodyIsAnsweredFromWhatOthersMayNotHave) {
       [&] { return host_.output().find("waiting for an etcd quorum") != std::string::npos; }));
   EXPECT_FALSE(reader.receive(kStartLimit).has_value());
   EXPECT_FALSE(writer.receive(0ms).has_value());
-  EXPECT_THAT(host_.output(), testing::Not(HasSubstr("the daemon hangs")));
+  EXPECT_THAT(host_.output(), testing::Not(HasSubstr("the daemon is not responding")));
   host_.replicator().copy_again();
   EXPECT_EQ(reader.reply().payload, "new");
   EXPECT_EQ(writer.reply().error(), "");

@@ -124,13 +124,13 @@ TEST_F(Becoming, AnotherFileThanTheOneThatWasExaminedIsNotExecuted) {
   std::filesystem::rename(file + ".new", file);
   const auto error = become({.file = file, .identity = examined, .arguments = {"program"}},
                             [](const std::string&) { return -1; });
-  EXPECT_THAT(error.text, testing::HasSubstr("not the file that was examined"));
+  EXPECT_THAT(error.text, testing::HasSubstr("has changed since it was validated"));
 }
 
 TEST_F(Becoming, ADescriptorThatIsNotKeptIsAFailure) {
   const auto error = become({.file = "/bin/true", .arguments = {"true"}, .descriptors = {"it"}},
                             [](const std::string&) { return -1; });
-  EXPECT_THAT(error.text, testing::HasSubstr("not kept"));
+  EXPECT_THAT(error.text, testing::HasSubstr("cannot hand over descriptor"));
 }
 
 }  // namespace

@@ -118,7 +118,7 @@ TEST(Supervisor, LeaksNothingOverManyRestarts) {
   };
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(restart());
   // The thread that writes the log maps a heap of its own for its first line.
-  ASSERT_TRUE(supervised.says("starting it again"));
+  ASSERT_TRUE(supervised.says("kept); restarting"));
   const auto in_daemon = client.ask(Ask::kDescriptors);
   ASSERT_TRUE(in_daemon);
   const auto in_supervisor = descriptors_of(supervised.pid());

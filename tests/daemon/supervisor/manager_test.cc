@@ -154,14 +154,14 @@ TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorIsKilledAtRandomInst
 std::unique_ptr<Client> lead_to(const std::string& point, Client& client,
                                 const std::string& socket) {
   if (point == "supervisor-accepting" || point == "supervisor-accepted" ||
-      point == "manager-told") {
+      point == "manager-notified") {
     return std::make_unique<Client>(socket);
   }
   if (point == "supervisor-released") {
     client.send(Ask::kHangUp);
   } else if (point == "supervisor-keep-read" || point == "supervisor-kept") {
     client.send(Ask::kKeep, 7);
-  } else if (point == "supervisor-exec-read" || point == "supervisor-turn" ||
+  } else if (point == "supervisor-exec-read" || point == "supervisor-trial-started" ||
              point == "supervisor-taken-over") {
     client.send(Ask::kUpdate, 1);
   } else if (point == "supervisor-falling-back") {
@@ -200,7 +200,7 @@ TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorDiesAtEachNamedStep)
     for (const auto& client : clients) ASSERT_EQ(client->ask(Ask::kPing, 3), 3U);
     EXPECT_EQ(clients.front()->ask(Ask::kExtra), 7U);
     // It alone knew of that one, but where it told before it did anything else.
-    if (point == "manager-told") {
+    if (point == "manager-notified") {
       ASSERT_EQ(newcomer->ask(Ask::kPing, 4), 4U);
     }
     newcomer.reset();

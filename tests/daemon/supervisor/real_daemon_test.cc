@@ -72,17 +72,17 @@ class RealDaemonUnderSystemd : public ::testing::Test {
       leads.send({.type = 0, .req_id = id, .tx_id = 0, .payload = zstrings(words)});
     };
     if (point == "supervisor-accepting" || point == "supervisor-accepted" ||
-        point == "manager-told") {
+        point == "manager-notified") {
       newcomer = std::make_unique<WireClient>(socket());
       try {
         newcomer->send(
             {.type = support::kGetDomainPath, .req_id = 9, .tx_id = 0, .payload = zstrings({"9"})});
       } catch (const support::WireError&) {
-        EXPECT_NE(point, "manager-told") << "it was nobody's any more";
+        EXPECT_NE(point, "manager-notified") << "it was nobody's any more";
       }
     } else if (point == "supervisor-released") {
       leads = WireClient(socket());
-    } else if (point == "supervisor-exec-read" || point == "supervisor-turn" ||
+    } else if (point == "supervisor-exec-read" || point == "supervisor-trial-started" ||
                point == "supervisor-taken-over") {
       control(1, {"live-update", "-f", program_});
       control(2, {"live-update", "-s"});
@@ -117,7 +117,7 @@ TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamed
         std::stoul(one->call(support::kTransactionStart, zstrings({""})).payload));
     ASSERT_EQ(one->call(support::kWrite, zstrings({"/kept"}) + name, tx).error(), "");
     // Otherwise the end of the last round's client could be the one thing that systemd is told.
-    if (point == "manager-told") {
+    if (point == "manager-notified") {
       ASSERT_TRUE(eventually([&] {
         (void)systemd_.read();
         return std::ranges::count_if(std::views::keys(systemd_.store), is_client) == 3;
@@ -141,13 +141,13 @@ TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamed
     EXPECT_FALSE(one->receive(milliseconds(0)).has_value()) << "one reply too many";
     // One comes for sure; it may come twice (D14).
     EXPECT_FALSE(other->drain().empty());
-    if (point == "supervisor-exec-read" || point == "supervisor-turn" ||
+    if (point == "supervisor-exec-read" || point == "supervisor-trial-started" ||
         point == "supervisor-taken-over") {
       EXPECT_EQ(leads->reply().req_id, 1U);
       EXPECT_EQ(leads->reply().req_id, 2U) << "the update is answered, and once";
       EXPECT_EQ(leads->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
     }
-    if (point == "manager-told") {
+    if (point == "manager-notified") {
       EXPECT_EQ(newcomer->reply().req_id, 9U);
     }
   }
@@ -223,7 +223,7 @@ TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatDiesMeanwhileLosesNobody) {
       "exit; }\nexec " +
           built_ + " \"$@\"\n",
       *stays);
-  EXPECT_TRUE(says("going on for one that was replaced"));
+  EXPECT_TRUE(says("resuming after a supervisor re-exec"));
   EXPECT_TRUE(says("after a crash (signal 9)"));
   EXPECT_EQ(write(*stays, "/a", "1"), "");
   EXPECT_EQ(read(*client(), "/a"), "1");
@@ -244,7 +244,7 @@ TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatIsGoneWithoutATraceLosesNobody) {
 
 TEST_F(RenewalUnderSystemd, H7_AProgramThatDoesNotRunIsNotTaken) {
   update_to("exit 127\n", *client());
-  EXPECT_TRUE(says("does not run here; going on as before"));
+  EXPECT_TRUE(says("--version check failed; continuing with the current version"));
   EXPECT_EQ(write(*client(), "/a", "1"), "");
 }
 
@@ -358,7 +358,7 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
 
   // `live-update` to a program that is no vxenstored; the supervisor dies at the point.
   void die_in_swap(const std::string& point, WireClient& leads) {
-    const std::string file = other_program(point != "supervisor-not-become");
+    const std::string file = other_program(point != "supervisor-exec-failed");
     ASSERT_TRUE(supervised_->die_at(point));
     ask_for(file, leads);
     std::optional<int> status;
@@ -378,7 +378,7 @@ TEST_F(HotSwapUnderSystemd, NobodyIsLostWhenTheSupervisorDiesAtAStepOfAHotSwap) 
   ASSERT_EQ(one->call(support::kWatch, zstrings({"/w", "t"})).error(), "");
   ASSERT_EQ(one->drain().size(), 1U);
   for (const std::string point : {"supervisor-hold-read", "supervisor-held",
-                                  "supervisor-hand-over-read", "supervisor-becoming"}) {
+                                  "supervisor-hand-over-read", "supervisor-handover-started"}) {
     SCOPED_TRACE(point);
     const auto leads = client();
     ASSERT_EQ(one->call(support::kWrite, zstrings({"/w"}) + point).error(), "");
@@ -404,7 +404,7 @@ TEST_F(HotSwapUnderSystemd, Bug_ADaemonWithoutSupervisorSaysThatTheServiceManage
   const std::string binary = std::filesystem::canonical(program_).string();
   {
     test::kept::Standstill still(supervised_->daemon(), binary,
-                                 test::kept::crash_points_of(binary).at("swap-at-rest"),
+                                 test::kept::crash_points_of(binary).at("swap-quiesced"),
                                  test::kept::Standstill::Who::kItself);
     ask_for(file, *leads);
     ASSERT_TRUE(eventually([&] { return still.reached(); }));
@@ -412,9 +412,9 @@ TEST_F(HotSwapUnderSystemd, Bug_ADaemonWithoutSupervisorSaysThatTheServiceManage
     ASSERT_TRUE(supervised_->wait().has_value());
   }
   EXPECT_TRUE(eventually([&] {
-    return supervised_->output().find("the service manager is to start both") != std::string::npos;
+    return supervised_->output().find("the service manager will restart both") != std::string::npos;
   }));
-  EXPECT_EQ(supervised_->output().find("nobody is there to start"), std::string::npos);
+  EXPECT_EQ(supervised_->output().find("no supervisor is running"), std::string::npos);
   (void)systemd_.read();
   supervised_->start_again(with_guests());
   EXPECT_EQ(leads->reply(kPatience).req_id, 1U);
@@ -424,8 +424,8 @@ TEST_F(HotSwapUnderSystemd, Bug_ADaemonWithoutSupervisorSaysThatTheServiceManage
 
 // Who is to become another program has let go of what the service manager has.
 TEST_F(HotSwapUnderSystemd, ConnectionsEndAndTheStateStaysWhenItHadLetGoOfThem) {
-  for (const std::string point : {"supervisor-let-go", "supervisor-undressed",
-                                  "supervisor-not-become", "supervisor-renamed"}) {
+  for (const std::string point : {"supervisor-store-cleared", "supervisor-exec-prepared",
+                                  "supervisor-exec-failed", "supervisor-renamed"}) {
     SCOPED_TRACE(point);
     const auto one = client();
     const auto leads = client();

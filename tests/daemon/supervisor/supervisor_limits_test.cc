@@ -84,7 +84,7 @@ TEST(Supervisor, WaitsAWhileWhenAcceptFindsNoDescriptor) {
   ASSERT_TRUE(waits.send(Ask::kPing));
   EXPECT_GE(looks_asleep(supervised.pid()), 4);
   EXPECT_EQ(client.ask(Ask::kPing, 2), 2U);
-  EXPECT_TRUE(supervised.says("no clients are accepted for now"));
+  EXPECT_TRUE(supervised.says("cannot accept new clients"));
   // The daemon is given the limit, too. It could not take the client with it, so it loses it first:
   // until its own changes, the supervisor passes on no other.
   ASSERT_TRUE(eventually([&] { return client.ask(Ask::kSoftLimit) == few.rlim_cur; }));

@@ -255,7 +255,7 @@ TEST(Supervisor, Bug_TheFirstDaemonIsReadyBeforeItStopsUnlessSomebodyInsists) {
     Supervised supervised({.env = {{"FAKE_HELD", "1"}}});
     ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
     supervised.signal(SIGTERM);
-    ASSERT_TRUE(supervised.says("stopping when the daemon is ready"));
+    ASSERT_TRUE(supervised.says("shutdown deferred until the daemon is ready"));
     EXPECT_FALSE(supervised.wait(milliseconds(400)));
     insists ? supervised.signal(SIGTERM) : supervised.let_go();
     // A held daemon goes on by itself after kPatience.
@@ -341,7 +341,7 @@ TEST(Supervisor, H5_ANewProgramOfOtherFormatsIsStartedAgainOnceItTookOver) {
   client.send(Ask::kUpdate, 1);
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 3; }));
   EXPECT_EQ(client.ask(Ask::kPrevious), static_cast<std::uint64_t>(SIGKILL));
-  EXPECT_EQ(supervised.output().find("the live update failed"), std::string::npos);
+  EXPECT_EQ(supervised.output().find("live update failed"), std::string::npos);
 }
 
 TEST(Supervisor, KeepsSighupFromADaemonThatIsNotReady) {
@@ -428,7 +428,8 @@ TEST(Supervisor, Bug_ADaemonThatEndsMayBeSilentForLonger) {
   supervised.signal(SIGTERM);
   EXPECT_TRUE(exited_with(supervised.wait(), 0)) << supervised.output();
   EXPECT_EQ(supervised.starts(), 1U);
-  EXPECT_EQ(supervised.output().find("hangs"), std::string::npos) << supervised.output();
+  EXPECT_EQ(supervised.output().find("the daemon is not responding"), std::string::npos)
+      << supervised.output();
 }
 
 TEST(Supervisor, KillsADaemonThatIgnoresTheAbort) {

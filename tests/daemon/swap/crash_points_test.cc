@@ -29,7 +29,7 @@ using testing::Not;
 
 const std::string kNoSession = "Not in live-update session.";
 const std::string kNotActivated = "Error activating new binary.";
-const std::string kSupervisorDied = "the supervisor died meanwhile";
+const std::string kSupervisorDied = "the supervisor exited during the hot swap";
 
 // --- back to the C daemon --------------------------------------------------------
 
@@ -53,7 +53,7 @@ TEST_F(SwapCrashPoints, H5_TheDaemonDiesAtEachStepOfGivingBack) {
       swap_to(our_binary());
       continue;
     }
-    EXPECT_EQ(said, point == "swap-noted" ? kNotActivated : kNoSession);
+    EXPECT_EQ(said, point == "swap-marker-stored" ? kNotActivated : kNoSession);
     EXPECT_EQ(program(), ours());
     ASSERT_EQ(children().size(), 1U);
     EXPECT_NE(children().front(), daemon) << "it did not die";
@@ -124,7 +124,7 @@ TEST_F(SwapCrashPoints, Bug_ASupervisorThatADaemonStartedCanBecomeTheCDaemon) {
   ASSERT_TRUE(another_follows(first));
   const pid_t second = known();
   // The second supervisor writes to the same log as the first one.
-  EXPECT_TRUE(says("supervisor: going on for one that died"));
+  EXPECT_TRUE(says("supervisor: resuming after a supervisor crash"));
   expect_all_go_on();
   begin_something();
   WireClient requester = client();
@@ -141,7 +141,8 @@ TEST_F(SwapCrashPoints, Bug_AStopAtTheLastMomentOfGivingBackIsOneInOrder) {
   begin_something();
   WireClient requester = client();
   {
-    Standstill still(pid(), ours(), places("supervisor-becoming"), Standstill::Who::kItself);
+    Standstill still(pid(), ours(), places("supervisor-handover-started"),
+                     Standstill::Who::kItself);
     ask_for(requester, stock_binary());
     ASSERT_TRUE(eventually([&] { return still.reached(); }));
     ASSERT_EQ(::kill(pid(), SIGTERM), 0);
@@ -149,7 +150,7 @@ TEST_F(SwapCrashPoints, Bug_AStopAtTheLastMomentOfGivingBackIsOneInOrder) {
   const auto status = host().wait(kPatience);
   ASSERT_TRUE(status && WIFEXITED(*status)) << output();
   EXPECT_EQ(WEXITSTATUS(*status), 0);
-  EXPECT_THAT(output(), HasSubstr("it is to stop first"));
+  EXPECT_THAT(output(), HasSubstr("hot swap cancelled by a shutdown request"));
   EXPECT_EQ(kept_in(dir()), value_);
 }
 
@@ -205,7 +206,7 @@ TEST_P(SupervisorThatGivesBack, H5_DiesAtANamedStep) {
   begin_something();
   const std::string point = GetParam().point;
   std::string file = stock_binary();
-  if (point == "supervisor-not-become") {
+  if (point == "supervisor-exec-failed") {
     file = dir() + "/garbage";
     std::ofstream(file) << "\x7f"
                            "ELF, or so it says, and state_dump";
@@ -229,9 +230,9 @@ TEST_P(SupervisorThatGivesBack, H5_DiesAtANamedStep) {
 
 constexpr Death kDeathsOfGivingBack[] = {
     {"supervisor-hold-read", Left::kAll},          {"supervisor-held", Left::kAll},
-    {"supervisor-hand-over-read", Left::kJournal}, {"supervisor-becoming", Left::kJournal},
-    {"supervisor-undressed", Left::kJournal},      {"supervisor-renamed", Left::kStream},
-    {"supervisor-not-become", Left::kJournal},
+    {"supervisor-hand-over-read", Left::kJournal}, {"supervisor-handover-started", Left::kJournal},
+    {"supervisor-exec-prepared", Left::kJournal},  {"supervisor-renamed", Left::kStream},
+    {"supervisor-exec-failed", Left::kJournal},
 };
 INSTANTIATE_TEST_SUITE_P(Points, SupervisorThatGivesBack, testing::ValuesIn(kDeathsOfGivingBack),
                          name_of_point);
@@ -261,7 +262,7 @@ constexpr Death kDeathsOfTakingOver[] = {
     {"take-over-descriptors-kept", Left::kJournal},
     {"supervisor-restarting", Left::kJournal},
     {"supervisor-forked", Left::kJournal},
-    {"supervisor-handing", Left::kJournal},
+    {"supervisor-sending-fd", Left::kJournal},
     {"supervisor-keep-read", Left::kAll},
     {"supervisor-kept", Left::kAll},
     {"supervisor-ready", Left::kAll},
@@ -275,7 +276,7 @@ TEST(SwapCrashPointsList, TheListOfTheSwapsPointsIsWhatDiesHere) {
   for (const auto& death : kDeathsOfGivingBack) dies.insert(death.point);
   for (const auto& death : kDeathsOfTakingOver) dies.insert(death.point);
   // Only with a service manager: tests/daemon/supervisor.
-  dies.insert("supervisor-let-go");
+  dies.insert("supervisor-store-cleared");
   for (const auto when : {ListedPoint::When::kTakeOver, ListedPoint::When::kSupervisorSwap}) {
     for (const auto& point : points_of(when)) EXPECT_TRUE(dies.contains(point)) << point;
   }
@@ -298,7 +299,7 @@ TEST_F(SwapCrashPoints, H7_TheFirstDaemonDiesAtEachStepOfItsStart) {
     EXPECT_EQ(answer(requester), "OK");
     EXPECT_EQ(program(), ours());
     expect_all_go_on();
-    EXPECT_TRUE(says("died (signal 5)", before.size()));
+    EXPECT_TRUE(says("exited unexpectedly (signal 5)", before.size()));
     if (HasFailure()) return;
     swap_to(stock_binary());
   }

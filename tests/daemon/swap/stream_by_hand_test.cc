@@ -38,7 +38,7 @@ TEST_F(StreamByHand, H8_AWrongDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
   three.send_bytes(request.substr(10));
   EXPECT_EQ(three.reply().req_id, 9U);
   EXPECT_EQ(three.call(support::kRead, zstrings({"half"})).payload, "whole");
-  EXPECT_TRUE(says("the event channels are bound anew: descriptor " + std::to_string(in.get()) +
+  EXPECT_TRUE(says("rebinding the event channels: descriptor " + std::to_string(in.get()) +
                    " is not an event-channel device"));
 }
 
@@ -48,7 +48,7 @@ TEST_F(StreamByHand, H8_AMissingDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
   start(-1, three, bind(three), "");
   events_.reset();
   EXPECT_EQ(three.call(support::kWrite, zstrings({"a"}) + "1").error(), "");
-  EXPECT_TRUE(says("the event channels are bound anew: descriptor -1 is not open"));
+  EXPECT_TRUE(says("rebinding the event channels: descriptor -1 is not open"));
 }
 
 TEST_F(StreamByHand, H9_ARingWithMoreOnItsWayThanASlotHoldsRestsUntilItIsIntroduced) {
@@ -163,7 +163,7 @@ TEST_F(StreamByHand, WithoutXenEventChannelsAreLetGo) {
   events_.reset();
   machine_.machine().reap();
   EXPECT_EQ(machine_.machine().port_status(3, three.port())->kind, fakexen::kUnbound);
-  EXPECT_THAT(output(), Not(HasSubstr("bound anew")));
+  EXPECT_THAT(output(), Not(HasSubstr("rebinding the event channels")));
 }
 
 }  // namespace

@@ -38,7 +38,7 @@ class ThereAndBack : public SwapFixture {
     return client.call(support::kTransactionEnd, zstrings({"T"}), tx).error();
   }
   // Waits until this build has opened the file of a `live-update -s` whose answer is not awaited.
-  [[nodiscard]] bool update_has_begun() const { return says("(another program)"); }
+  [[nodiscard]] bool update_has_begun() const { return says("(not vxenstored)"); }
 };
 
 TEST_F(ThereAndBack, H7_TheProcessItsClientsAndTheStoreStay) {
@@ -138,7 +138,8 @@ TEST_F(ThereAndBack, Bug_H4_AProgramThatTakesOverNothingIsRefused) {
   there();
   WireClient requester = client();
   for (const std::string& file : {support::xen_program("oxenstored"), std::string("/bin/true")}) {
-    EXPECT_THAT(live_update(requester, file), HasSubstr("The file is no xenstored that can go on"));
+    EXPECT_THAT(live_update(requester, file),
+                HasSubstr("The file is not a xenstored binary that can take over"));
     EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
   }
   EXPECT_EQ(write(requester, "/t", "1"), "");
@@ -156,8 +157,8 @@ TEST_F(ThereAndBack, Bug_H4_AScriptIsRefusedAndTheProgramItselfNamed) {
     for (const std::vector<std::string>& start :
          {std::vector<std::string>{}, {"-F"}, {"-v", "2"}}) {
       EXPECT_THAT(live_update(requester, file, start),
-                  testing::AllOf(HasSubstr("what a script starts cannot be examined"),
-                                 HasSubstr("of the running Xen: " + stock_binary())));
+                  testing::AllOf(HasSubstr("wrapper scripts are not supported"),
+                                 HasSubstr("matching the running Xen version: " + stock_binary())));
       EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
     }
   }
@@ -182,7 +183,7 @@ TEST_F(ThereAndBack, H4_AFileThatIsReplacedWhileTransactionsAreWaitedForIsNotSta
   ASSERT_TRUE(update_has_begun());
   std::filesystem::rename(other, file);
   EXPECT_EQ(end(owner, tx), "");
-  EXPECT_THAT(requester.reply(30s).payload, HasSubstr("The file was replaced"));
+  EXPECT_THAT(requester.reply(30s).payload, HasSubstr("The file has changed"));
   EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
   back();
 }
@@ -313,7 +314,7 @@ TEST_F(ThereAndBack, H5_TheRequestersOwnTransactionIsNotWaitedFor) {
   WireClient socket = client();
   for (FrameClient* one : std::initializer_list<FrameClient*>{&kernel, &socket}) {
     const auto tx = begin(*one);
-    EXPECT_THAT(live_update(*one, stock_binary()), HasSubstr("has a transaction open"));
+    EXPECT_THAT(live_update(*one, stock_binary()), HasSubstr("has an open transaction"));
     EXPECT_EQ(end(*one, tx), "");
   }
   EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
@@ -341,29 +342,32 @@ TEST_F(ThereAndBack, H8_WhatTheCDaemonCannotCarryIsLoggedByConnectionAndDomain) 
   std::vector<std::string> lines;
   std::istringstream all(output());
   for (std::string line; std::getline(all, line);) {
-    const auto at = line.find("not carried: ");
-    if (at != std::string::npos) lines.push_back(line.substr(at));
+    const auto at = line.find("live update: not transferred: ");
+    if (at != std::string::npos) lines.push_back(line.substr(line.find("not transferred: ")));
   }
   EXPECT_EQ(std::erase_if(lines,
                           [](const auto& line) {
-                            return line.starts_with("not carried: domain 0: the features");
+                            return line.starts_with("not transferred: domain 0: the features");
                           }),
             of_dom0);
   EXPECT_THAT(
       lines,
       testing::UnorderedElementsAre(
-          testing::MatchesRegex("not carried: domain 3, connection [0-9]+: the watch on "
+          testing::MatchesRegex("not transferred: domain 3, connection [0-9]+: the watch on "
                                 "/local/domain/3/device \\(token d\\) loses its depth of 1: it "
                                 "fires at any depth"),
-          testing::MatchesRegex("not carried: connection [0-9]+: the watch on /tool \\(token "
+          testing::MatchesRegex("not transferred: connection [0-9]+: the watch on /tool \\(token "
                                 "dom0\\) loses its depth of 2: it fires at any depth"),
-          "not carried: domain 3: the quota nodes = 7 is known to xenstored 4.22 and newer only",
-          "not carried: all domains: the quota watches = 50 is known to xenstored 4.22 and newer "
+          "not transferred: domain 3: the quota nodes = 7 is known to xenstored 4.22 and newer "
           "only",
-          "not carried: domain 4: the features that were set (6) are lost",
-          "not carried: domain 5: it has no ring and owns no node: features and quotas that were "
+          "not transferred: all domains: the quota watches = 50 is known to xenstored 4.22 and "
+          "newer "
+          "only",
+          "not transferred: domain 4: the features that were set (6) are lost",
+          "not transferred: domain 5: it has no ring and owns no node: features and quotas that "
+          "were "
           "set are lost"));
-  EXPECT_THAT(output(), HasSubstr("; " + std::to_string(6 + of_dom0) + " not carried"));
+  EXPECT_THAT(output(), HasSubstr(", not transferred: " + std::to_string(6 + of_dom0) + ")"));
   // And so it is.
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif/0", ""), "");
   EXPECT_THAT(three.drain(50ms), testing::UnorderedElementsAre(Event{"device/vif/0", "d"},

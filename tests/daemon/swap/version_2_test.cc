@@ -241,7 +241,7 @@ TEST_F(ToVersion2, J28_H11_FeaturesAndQuotasComeBackAndAWatchWithADepthEndsNobod
   EXPECT_THAT(dom0.drain(20ms), ElementsAre(Event{"/tool/a", "t"}, Event{"/tool/a", "any"}));
   EXPECT_EQ(watch(four, {"a", "t", "1"}), "EINVAL");
   EXPECT_EQ(quota(dom0, {"watches"}), "50");
-  EXPECT_TRUE(says("stream version 2: "));
+  EXPECT_TRUE(says("stream version 2 ("));
 }
 
 }  // namespace
