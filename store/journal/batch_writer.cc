@@ -43,8 +43,9 @@ IoResult<void> BatchWriter::prepare(std::size_t frame_bytes) {
 IoResult<void> BatchWriter::enter(std::shared_ptr<Segment> segment, const SegmentOpening& opening,
                                   std::uint64_t fill) {
   if (auto active = store_->activate(segment, opening); !active) {
-    // The opening may be on the disk all the same, and the file may refuse to go away: then it says
-    // that what comes later in the current segment does not count. So nothing may.
+    // The opening block may have reached the disk despite the error, and removing the file may fail
+    // too. Recovery would then ignore any further records in the current segment, so stop writing
+    // to that segment.
     abandon();
     store_->discard(std::move(segment));
     return active;
@@ -59,7 +60,8 @@ IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
   if (auto made = prepare(carried_.size()); !made) return made;
   std::uint64_t fill = kSegmentHeaderBytes;
   if (!carried_.empty()) {
-    // Before the opening: once there is one, what earlier segments have of them does not count.
+    // Write the carried-over frames first. Once the opening block exists, recovery ignores the
+    // copies of these records in earlier segments.
     if (auto written = write_carried(); !written) {
       store_->discard(std::exchange(next_, nullptr));
       return written;
@@ -71,7 +73,7 @@ IoResult<void> BatchWriter::open(const SegmentOpening& opening) {
   auto synced = current_->file->sync();
   if (synced) synced = store_->sync_names();
   if (!synced) {
-    // Each try would leave one otherwise, until the budget is used up.
+    // Remove the segment. Otherwise every retry would leave one behind until the budget ran out.
     const std::shared_ptr<Segment> segment = current_;
     abandon();
     (void)store_->take_back(segment);
@@ -94,12 +96,12 @@ IoResult<void> BatchWriter::write_carried() {
 IoResult<void> BatchWriter::repair() {
   if (current_) return prepare();
   if (!opened_once_) return open(pending_);
-  // Names the Seq it continues from, so that recovery ignores the abandoned tail.
+  // The opening block records the last durable record, so recovery ignores the abandoned tail.
   return open({safe() + 1, safe(), pending_.begins_empty && safe() < pending_.first_seq});
 }
 
 IoResult<void> BatchWriter::begin_anew() {
-  store_->discard(std::exchange(next_, nullptr));  // it may be of the directory before
+  store_->discard(std::exchange(next_, nullptr));  // It may belong to the removed directory.
   abandon();
   return repair();
 }
@@ -186,7 +188,7 @@ IoResult<void> BatchWriter::write(std::span<char> frames) {
   }
   auto written = write_rest(frames, done);
   if (written || current_) return written;
-  // The segment failed and is abandoned: once more, in a fresh one.
+  // The segment failed and was abandoned. Retry once in a new segment.
   if (auto repaired = repair(); !repaired) return written;
   return write_rest(frames, done);
 }

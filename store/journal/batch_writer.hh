@@ -1,5 +1,5 @@
-// Writes batches of frames to segments by pwrite, with or without fdatasync, and
-// carries on in a fresh segment when one fails. Used by one thread at a time.
+// Writes batches of frames to segment files with pwrite() and, optionally, fdatasync(). After an
+// I/O error it continues in a new segment. Not thread-safe.
 #pragma once
 
 #include <memory>
@@ -13,35 +13,36 @@ namespace vxs::store {
 
 class BatchWriter {
  public:
-  /// `carried`: frames with the records up to safe_seq that no disk may have. They become the
-  /// beginning of the first segment.
+  /// `carried_over` holds the frames of recovered records, ending at durable_seq, that may have
+  /// been read from the page cache only. They are written again at the start of the first segment.
   BatchWriter(std::shared_ptr<SegmentStore> store, bool sync, std::string carried = {})
       : store_(std::move(store)), sync_(sync), carried_(std::move(carried)) {}
   ~BatchWriter();
   BatchWriter(const BatchWriter&) = delete;
   BatchWriter& operator=(const BatchWriter&) = delete;
 
-  /// Makes a segment and writes its opening, synced: the log stands at opening.continues_from. On
-  /// an error there is no such segment.
+  /// Creates a segment, then writes and syncs its opening block, which continues the log after
+  /// opening.continues_from. On error, the new segment is removed.
   [[nodiscard]] IoResult<void> open(const SegmentOpening& opening);
-  /// Leaves that to the first repair().
+  /// Defers open() until the first call to repair().
   void open_later(const SegmentOpening& opening) { pending_ = opening; }
-  /// Writes whole frames (sealed here, one after the other, the first with the Seq after safe_seq)
-  /// and raises the store's safe_seq with them. On an error the segment is abandoned and what was
-  /// not written is tried once in a fresh one; when that fails too, the error comes back, and the
-  /// records above safe_seq are lost.
+  /// Checksums and writes `frames`, and advances the store's durable_seq. `frames` must consist of
+  /// complete, consecutive frames, starting with record durable_seq + 1. If a write fails, the
+  /// segment is abandoned and the remaining frames are retried once in a new segment. If the retry
+  /// also fails, returns an error, and the records above durable_seq are lost.
   [[nodiscard]] IoResult<void> write(std::span<char> frames);
-  /// Makes the next segment if there is none.
+  /// Ensures that the next segment exists and can hold a frame of `frame_bytes`.
   [[nodiscard]] IoResult<void> prepare(std::size_t frame_bytes = 0);
-  /// The current segment is half full, and there is no next one.
+  /// Returns true if the current segment is at least half full and the next one does not exist yet.
   [[nodiscard]] bool wants_preparation() const noexcept;
-  /// Makes writing possible again after an error: error as long as it is not. The log then goes on
-  /// above safe_seq.
+  /// Tries to make the log writable again after an error. On success, the log continues after
+  /// durable_seq.
   [[nodiscard]] IoResult<void> repair();
-  /// Journal::begin_anew(). After an error repair() is due.
+  /// Implements Journal::reopen(). If it fails, the caller must call repair().
   [[nodiscard]] IoResult<void> begin_anew();
 
-  /// Bytes of frames that fit into the current and the next segment (batch overhead apart).
+  /// Returns the number of frame bytes that fit in the current and the next segment, allowing for
+  /// the overhead of one batch in each.
   [[nodiscard]] std::uint64_t room() const noexcept;
   [[nodiscard]] bool is_open() const noexcept { return current_ != nullptr; }
   [[nodiscard]] bool has_next() const noexcept { return next_ != nullptr; }
@@ -68,9 +69,9 @@ class BatchWriter {
   std::shared_ptr<Segment> current_;
   std::shared_ptr<Segment> next_;
   std::uint64_t fill_ = 0;
-  SegmentOpening pending_;  ///< of a first segment that could not be made yet
+  SegmentOpening pending_;  ///< Opening block of the first segment, kept for retries.
   bool opened_once_ = false;
-  std::string carried_;  ///< as long as no segment has it
+  std::string carried_;  ///< Cleared once these frames are synced to a segment.
   std::string batch_;
 };
 

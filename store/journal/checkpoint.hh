@@ -1,5 +1,6 @@
-// Checkpoints: a compact file with the whole state at one Seq, written off-thread from a
-// snapshot (docs/journal.md). Written to a temporary name, synced, renamed.
+// Writes and loads checkpoints. A checkpoint is a compact file that holds the full state at one
+// sequence number (format: docs/journal.md). It is written from a snapshot on a background thread,
+// under a temporary name, and is then synced and renamed.
 #pragma once
 
 #include <string>
@@ -12,6 +13,7 @@
 
 namespace vxs::store {
 
+/// Checkpoint contents other than the tree and the system state.
 struct CheckpointMeta {
   Seq seq = 0;
   std::int64_t time_us = 0;
@@ -19,41 +21,45 @@ struct CheckpointMeta {
   std::uint64_t starts = 0;
   ConnectionId last_connection = 0;
   bool clean_shutdown = false;
-  HistoryMark history{};  ///< of the run that wrote it
-  /// Of an orderly end: what guests' rings had on their way, in the daemon's own words
-  /// (daemon/transport/saved_rings.hh). REQUIRES: at most kMaxRingsBytes.
+  HistoryMark history{};  ///< History state of the run that wrote the checkpoint.
+  /// In-flight data of the guests' rings, saved at a clean shutdown. Opaque to the journal; the
+  /// encoding is in daemon/transport/saved_rings.hh. REQUIRES: at most kMaxRingsBytes.
   std::string rings{};
 };
-/// One block holds as much.
+/// Maximum size of CheckpointMeta::rings, which must fit in one block.
 inline constexpr std::size_t kMaxRingsBytes = std::size_t{32} << 20;
 
-/// First half of a checkpoint: writes and syncs `<place.directory>/checkpoint-<seq>.tmp`, which no
-/// recovery looks at; where there is no room, a link to a file on `place.disk`. `snapshot` and
-/// `system` (only read) are the state right after record meta.seq, both. Any thread. On an error no
-/// file is left.
+/// First phase of a checkpoint: writes and syncs `<location.directory>/checkpoint-<seq>.tmp`, which
+/// recovery never loads. If that directory is short of space, the name is a symbolic link to a file
+/// in `location.overflow_directory`. `snapshot` and `system` must both be the state immediately
+/// after record meta.seq. May be called from any thread. Leaves no file behind on error.
 [[nodiscard]] IoResult<void> prepare_checkpoint(Env& env, const CheckpointPlace& place,
                                                 const CheckpointMeta& meta, const Tree& snapshot,
                                                 const SystemState& system);
-/// Second half: gives the file its name and removes older checkpoints but the one before. Any
-/// thread. Call it only when record `seq` is safe (Journal::safe_seq()): a checkpoint must not know
-/// more than the journal. After an error the prepared file is gone, or (the directory could not be
-/// synced) may have its name.
+/// Second phase: renames the file to its final name and removes all older checkpoints except the
+/// previous one. May be called from any thread. On error, the prepared file is removed, unless only
+/// the directory sync failed, in which case it may already have its final name.
+///
+/// REQUIRES: record `seq` is durable (Journal::durable_seq()), because a checkpoint must never be
+/// ahead of the journal.
 [[nodiscard]] IoResult<void> publish_checkpoint(Env& env, const CheckpointPlace& place, Seq seq);
-/// Instead: removes the prepared file.
+/// Removes the prepared file instead of publishing it.
 void drop_checkpoint(Env& env, const CheckpointPlace& place, Seq seq);
 
-/// Both halves, for a state that is safe already.
+/// Prepares and publishes a checkpoint. REQUIRES: the state is already durable.
 [[nodiscard]] IoResult<void> write_checkpoint(Env& env, const CheckpointPlace& place,
                                               const CheckpointMeta& meta, const Tree& snapshot,
                                               const SystemState& system = {});
 
-/// Loads one file into `tree` and `system` (bulk: 600k nodes well below one second). Every byte is
-/// checked (CRC32C per block, structure); what they held goes. A file without system state
-/// gives an empty `system`. A damaged file gives kDamaged and leaves both as they
-/// were; a section that may not be skipped kUnsupportedVersion.
+/// Replaces the contents of `tree` and `system` with the checkpoint at `path`. Uses bulk loading:
+/// 600,000 nodes take well under a second. Verifies the CRC32C and the structure of every block. If
+/// the file has no system state, `system` becomes empty.
+///
+/// Returns kDamaged for a corrupt file, and kUnsupportedVersion for an unknown format version or an
+/// unknown section that must not be skipped. On error, `tree` and `system` are unchanged.
 [[nodiscard]] tl::expected<CheckpointMeta, JournalError> load_checkpoint(
     Env& env, const std::string& path, PermTable& perms, Tree& tree, SystemState& system);
-/// The tree alone; the rest is checked all the same.
+/// Loads only the tree, but still verifies the whole file.
 [[nodiscard]] tl::expected<CheckpointMeta, JournalError> load_checkpoint(Env& env,
                                                                          const std::string& path,
                                                                          PermTable& perms,

@@ -1,4 +1,4 @@
-// The bytes of a checkpoint file (docs/journal.md): header, blocks, node entries.
+// On-disk format of a checkpoint file: header, blocks and entries (see docs/journal.md).
 #pragma once
 
 #include <cstdint>
@@ -14,12 +14,13 @@ namespace vxs::store {
 inline constexpr std::uint32_t kCheckpointVersion = 1;
 inline constexpr std::size_t kCheckpointHeaderBytes = 256;
 inline constexpr std::size_t kBlockHeaderBytes = 16;
-/// A block is closed before it would exceed this; an entry larger than it has a block of its own.
+/// Target size of a block's payload. A larger entry gets a block to itself.
 inline constexpr std::size_t kBlockPayloadBytes = std::size_t{64} << 10;
 inline constexpr std::size_t kMaxBlockBytes = std::size_t{64} << 20;
+/// Block flag: a reader that does not recognise the section may skip the block.
 inline constexpr std::uint16_t kBlockMaySkip = 1;
 
-/// Numbers of what a block holds. 14 open transactions is reserved.
+/// Type of a block's contents. The value 14 is reserved for open transactions.
 enum class Section : std::uint16_t {
   kEnd = 0,
   kSpecialNodes = 1,
@@ -42,11 +43,13 @@ struct BlockHeader {
 [[nodiscard]] std::string encode_checkpoint_header(const CheckpointMeta& meta);
 [[nodiscard]] HeaderState decode_checkpoint_header(std::string_view bytes, CheckpointMeta& out);
 
-/// What binds blocks to their file: the CRC of the header's bytes before its own checksum. (Of all
-/// 256 bytes it would be the same for every file.)
+/// Returns the seed for the block checksums, which ties each block to its file. The seed is the CRC
+/// of the header without its checksum field; including that field would give the same value for
+/// every file.
 [[nodiscard]] std::uint32_t checkpoint_seed(std::string_view header) noexcept;
 
-/// `block` is kBlockHeaderBytes of room followed by the payload; `seed` is checkpoint_seed().
+/// Fills in the header and checksum of `block`, which must consist of kBlockHeaderBytes of reserved
+/// space followed by the payload. `seed` comes from checkpoint_seed().
 void seal_block(std::string& block, Section section, std::uint32_t index, std::uint32_t seed,
                 std::uint16_t flags = 0);
 [[nodiscard]] BlockHeader decode_block_header(std::string_view bytes) noexcept;
@@ -64,7 +67,8 @@ inline void append_varint(std::string& out, std::uint64_t value) {
   out.append(buffer, size);
 }
 
-/// Takes values off the front of a block's payload; false when they are not there.
+/// Reads varints and length-prefixed strings from a block's payload. The methods return false if
+/// the input is truncated or malformed. Returned views point into the payload.
 class EntryReader {
  public:
   explicit EntryReader(std::string_view bytes) noexcept : rest_(bytes) {}

@@ -8,7 +8,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::uint64_t kCheckpoints = 3;  // two, and one that is being written
+constexpr std::uint64_t kCheckpoints = 3;  // Two complete checkpoints and one being written.
 
 std::uint64_t size_of(Env& env, const std::string& path) {
   auto file = env.open_file(path, false);
@@ -44,7 +44,7 @@ void remove_unlinked_checkpoints(Env& env, const CheckpointPlace& place) {
   if (place.disk.empty() || !env.exists(place.disk)) return;
   const auto files = env.list_directory(place.disk);
   const auto names = env.list_directory(place.directory);
-  if (!files || !names) return;  // the next checkpoint tries again
+  if (!files || !names) return;  // Retried at the next checkpoint.
   std::set<std::string> linked;
   for (const std::string& name : *names) {
     linked.insert(env.link_target(place.directory + "/" + name));

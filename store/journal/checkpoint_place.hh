@@ -1,4 +1,5 @@
-// Where checkpoints lie: beside the segments, or on a disk where there is no room for them.
+// Location of checkpoint files. They are normally stored in the journal directory, and overflow to
+// a directory on disk when the journal's filesystem is short of space.
 #pragma once
 
 #include <cstdint>
@@ -11,27 +12,29 @@
 namespace vxs::store {
 
 struct CheckpointPlace {
-  // NOLINTBEGIN(google-explicit-constructor): most places are a directory
+  // NOLINTBEGIN(google-explicit-constructor): usually just a directory
   CheckpointPlace(std::string journal) : directory(std::move(journal)) {}
   CheckpointPlace(const char* journal) : directory(journal) {}
   // NOLINTEND(google-explicit-constructor)
 
-  std::string directory;  ///< the journal's: every checkpoint has its name here
-  /// A directory on another file system, for checkpoints that `directory` has no room for. They
-  /// count only through a symbolic link in `directory`, so that they are lost together with the
-  /// segments, as at a reboot. Empty: there is none.
+  /// The journal directory. Every checkpoint has an entry here, either a file or a symbolic link.
+  std::string directory;
+  /// Directory on another filesystem for checkpoints that do not fit in `directory`; empty if there
+  /// is no such directory. These files are used only through their symbolic links in `directory`,
+  /// so they become invalid when the segments are lost, for example at a reboot.
   std::string disk{};
-  /// The bytes that segments may still take beside `directory`. Any thread. May be empty.
+  /// Optional. Returns the number of bytes to keep free in `directory` for future segments. May be
+  /// called from any thread.
   std::function<std::uint64_t()> for_segments{};
 };
 
-/// Whether `directory` takes the segments, two checkpoints and one that is being written, if each
-/// has so many bytes.
+/// Returns true if the journal directory has space for the segments and for three checkpoints of
+/// `bytes` each: two complete ones and one being written.
 [[nodiscard]] bool has_room_for_checkpoints(Env& env, const CheckpointPlace& place,
                                             std::uint64_t bytes);
-/// A checkpoint's name is in `directory`, and its file on the disk is gone.
+/// Returns true if `directory` contains a checkpoint link whose target no longer exists.
 [[nodiscard]] bool has_lost_checkpoint(Env& env, const std::string& directory);
-/// Removes the files of `disk` that no link names any more.
+/// Removes the checkpoints in the overflow directory that no link refers to.
 void remove_unlinked_checkpoints(Env& env, const CheckpointPlace& place);
 
 }  // namespace vxs::store

@@ -26,7 +26,7 @@ tl::unexpected<JournalError> io_error(const std::string& path, std::uint64_t off
   return io_error(error);
 }
 
-/// Turns blocks back into nodes of a tree.
+/// Rebuilds a tree from the node blocks of a checkpoint.
 class TreeLoader {
  public:
   TreeLoader(PermTable& perms, Tree& tree) : perms_(perms), tree_(tree) {}
@@ -67,7 +67,8 @@ class TreeLoader {
     return tree_.load(name, {}, *list_, generation);
   }
 
-  // Sets path_ to the node `up` levels above the children of the node before.
+  // Sets path_ to the path of the next node. `levels_up` is relative to the previous node: 0 for
+  // its child, 1 for its sibling, 2 for its parent's sibling, and so on.
   bool move_to(std::uint64_t up, std::string_view name) {
     if (nodes_ == 0) {
       path_ = "/";
@@ -122,7 +123,7 @@ class TreeLoader {
   const PermRef* list_ = nullptr;
   std::vector<protocol::PermEntry> entries_;
   std::string path_;
-  std::vector<std::size_t> ends_;  ///< path length at each depth, 0 for "/"
+  std::vector<std::size_t> ends_;  ///< Length of path_ at each depth; 0 for "/".
   std::uint64_t nodes_ = 0;
 };
 
@@ -132,7 +133,7 @@ void clear(Tree& tree) {
     Change remove;
     remove.kind = ChangeKind::kRemove;
     remove.path = path;
-    if (!tree.apply(remove, 0)) return;  // it is there
+    if (!tree.apply(remove, 0)) return;  // Cannot fail: the node exists.
   }
 }
 

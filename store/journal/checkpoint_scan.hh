@@ -1,4 +1,4 @@
-// Reads a checkpoint file block by block, each checked before it is shown.
+// Reads a checkpoint file block by block, verifying each checksum before passing the block on.
 #pragma once
 
 #include <functional>
@@ -9,14 +9,16 @@
 
 namespace vxs::store {
 
+/// Result of a BlockVisitor.
 enum class BlockUse : std::uint8_t {
   kTaken,
-  kMalformed,  ///< right by its checksum, wrong by its contents
-  kUnknown,    ///< a section this version must not ignore
+  kMalformed,  ///< The checksum is correct, but the contents are invalid.
+  kUnknown,    ///< An unknown section that must not be skipped.
 };
 using BlockVisitor = std::function<BlockUse(const BlockHeader& header, std::string_view payload)>;
 
-/// Shows every block, the end block last. Errors: kIo, kDamaged, kUnsupportedVersion.
+/// Calls `visit` for every block in file order, finishing with the end block. The payload is valid
+/// only during the call. Errors: kIo, kDamaged, kUnsupportedVersion.
 [[nodiscard]] tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env,
                                                                          const std::string& path,
                                                                          const BlockVisitor& visit);

@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::size_t kWriteBytes = std::size_t{1} << 20;
 
-/// Puts entries into blocks and blocks into the file. After the first error it does nothing more.
+/// Packs entries into blocks and writes the blocks to a file. Stops writing after the first error.
 class BlockWriter {
  public:
   BlockWriter(EnvFile& file, const CheckpointMeta& meta) : file_(file) {
@@ -25,7 +25,7 @@ class BlockWriter {
 
   void node(std::size_t depth, const Node& node) {
     const std::size_t before = block_.size();
-    // Up from the node before: 0 is its child, 1 its sibling, …
+    // Position relative to the previous node: 0 for its child, 1 for its sibling, and so on.
     append_varint(block_, first_ ? 0 : last_depth_ + 1 - depth);
     first_ = false;
     last_depth_ = depth;
@@ -45,7 +45,7 @@ class BlockWriter {
     end_entry(before, Section::kSpecialNodes);
   }
 
-  /// Entries of one section stand together.
+  /// Adds an encoded entry. The entries of one section must be added consecutively.
   void entry(Section section, std::string_view bytes) {
     if (section != entry_section_) end_section(entry_section_);
     entry_section_ = section;
@@ -55,7 +55,8 @@ class BlockWriter {
   }
   void end_entries() { end_section(entry_section_); }
 
-  /// Whole, in a block of its own. A reader that does not know it knows the state all the same.
+  /// Writes the ring data as a single block. The block is marked as skippable, because the state is
+  /// complete without it.
   void rings(std::string_view bytes) {
     assert(bytes.size() <= kMaxRingsBytes);
     if (bytes.empty()) return;
@@ -84,7 +85,8 @@ class BlockWriter {
     block_.append(bytes);
   }
 
-  // 0 and the list where it comes first, then 1 + its number.
+  // The first use of a permission list is encoded as 0 followed by the list. Later uses are encoded
+  // as its 1-based index.
   void append_perms(const PermSet* set) {
     if (set == last_set_) {
       append_varint(block_, last_number_);
@@ -105,7 +107,7 @@ class BlockWriter {
 
   void begin_block() { block_.assign(kBlockHeaderBytes, '\0'); }
 
-  // Entries never straddle blocks: one that made the block too large moves to the next.
+  // An entry never spans blocks. If the last entry overflowed the block, move it to the next one.
   void end_entry(std::size_t before, Section section) {
     if (block_.size() <= kBlockHeaderBytes + kBlockPayloadBytes) return;
     if (before == kBlockHeaderBytes) {
@@ -140,7 +142,8 @@ class BlockWriter {
   std::uint64_t nodes_ = 0;
   std::size_t last_depth_ = 0;
   bool first_ = true;
-  Section entry_section_ = Section::kEnd;  ///< of entry(); none yet
+  Section entry_section_ =
+      Section::kEnd;  ///< Section of the last add_entry() call; kEnd initially.
   std::unordered_map<const PermSet*, std::size_t> lists_;
   const PermSet* last_set_ = nullptr;
   std::size_t last_number_ = 0;
@@ -172,7 +175,7 @@ IoResult<void> write_file(Env& env, const std::string& path, const CheckpointMet
 
 void remove_superseded(Env& env, const std::string& directory, Seq newest) {
   auto names = env.list_directory(directory);
-  if (!names) return;  // the next checkpoint tries again
+  if (!names) return;  // Retried at the next checkpoint.
   std::vector<Seq> older;
   for (const std::string& name : *names) {
     const auto seq = parse_checkpoint_name(name);
@@ -187,12 +190,13 @@ std::string temporary_name(const std::string& directory, Seq seq) {
   return directory + "/" + checkpoint_name(seq) + ".tmp";
 }
 
-/// The link is first, so that the next start knows of a checkpoint that was not finished.
+/// Writes the checkpoint to the overflow directory. The link is created first, so that the next
+/// start can detect an unfinished checkpoint.
 IoResult<void> write_to_disk(Env& env, const CheckpointPlace& place, const std::string& link,
                              const CheckpointMeta& meta, const Tree& snapshot,
                              const SystemState& system) {
   if (auto made = env.make_directories(place.disk); !made) return made;
-  // A name of its own each time: there may be a good checkpoint of the same Seq.
+  // Use a unique name, because a valid checkpoint with the same sequence number may exist.
   const std::string file =
       place.disk + "/" + checkpoint_name(meta.seq) + "-" + std::to_string(env.random_bits());
   if (auto linked = env.link_file(file, link); !linked) return linked;
@@ -206,13 +210,13 @@ IoResult<void> prepare_checkpoint(Env& env, const CheckpointPlace& place,
                                   const CheckpointMeta& meta, const Tree& snapshot,
                                   const SystemState& system) {
   const std::string temporary = temporary_name(place.directory, meta.seq);
-  if (env.exists(temporary)) (void)env.remove_file(temporary);  // of a run that died writing it
-  // In memory a tree takes more than in a file.
+  if (env.exists(temporary)) (void)env.remove_file(temporary);  // Left behind by a crash.
+  // The tree's size in memory is an upper bound for its size in the file.
   const bool has_disk = !place.disk.empty();
   const bool here = !has_disk || has_room_for_checkpoints(env, place, snapshot.bytes());
   IoResult<void> written;
   if (here) written = write_file(env, temporary, meta, snapshot, system);
-  // Others fill the file system too.
+  // The check above is not conclusive, because other processes use the same filesystem.
   const bool full = !written && (written.error().code == ENOSPC || written.error().code == EDQUOT);
   if (!here || (full && has_disk)) {
     (void)env.remove_file(temporary);

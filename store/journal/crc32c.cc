@@ -12,7 +12,7 @@ namespace {
 
 using Tables = std::array<std::array<std::uint32_t, 256>, 8>;
 
-// Eight tables, so that the portable way takes eight bytes a step.
+// Builds the tables for slicing-by-8, which processes eight bytes per step.
 constexpr Tables make_tables(std::uint32_t reversed_polynomial) {
   Tables tables{};
   for (std::uint32_t i = 0; i < 256; ++i) {

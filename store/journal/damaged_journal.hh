@@ -1,5 +1,5 @@
-// The journal of a damaged directory, or of one that cannot take the state that is served: writes
-// nothing.
+// A read-only journal that rejects every record. Used when the journal directory is damaged, or
+// when the state being served could not be written to it.
 #pragma once
 
 #include <memory>
@@ -11,9 +11,10 @@ namespace vxs::store {
 
 class DamagedJournal final : public JournalCore {
  public:
-  /// `failure`: of every append.
+  /// Every append() returns `failure`.
   DamagedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, IoError failure)
-      : JournalCore(std::move(store), last_seq, /*removes=*/false), failure_(std::move(failure)) {}
+      : JournalCore(std::move(store), last_seq, /*may_remove_segments=*/false),
+        failure_(std::move(failure)) {}
 
   [[nodiscard]] bool append_is_durable() const noexcept override { return true; }
   [[nodiscard]] IoResult<void> append(const Record&) override { return tl::unexpected(failure_); }

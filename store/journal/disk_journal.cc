@@ -9,9 +9,10 @@
 namespace vxs::store {
 namespace {
 
-// How long probe() waits for the sync thread: a sick disk must not hold up the reads.
+// How long probe() waits for the sync thread. Kept short so that a failing disk does not delay read
+// requests.
 constexpr std::chrono::milliseconds kProbeWait{100};
-// And begin_anew(), which is rare.
+// How long reopen() waits. It is called rarely, so it can wait longer.
 constexpr std::chrono::milliseconds kAnewWait{2000};
 
 }  // namespace
@@ -74,7 +75,8 @@ IoResult<void> DiskJournal::append(const Record& record) {
   return {};
 }
 
-// The segments at hand are full: lets the sync thread write what there is and make another one.
+// Called when the existing segments are full. Blocks until the sync thread has written the queued
+// frames and created another segment.
 IoResult<void> DiskJournal::make_room(std::size_t frame) {
   hand_over();
   std::unique_lock lock(mutex_);
@@ -96,7 +98,7 @@ void DiskJournal::hand_over() {
   {
     const std::scoped_lock lock(mutex_);
     if (queue_.empty()) {
-      queue_.swap(pending_);  // pending_ gets the memory the queue had
+      queue_.swap(pending_);  // Reuses the queue's buffer for pending_.
     } else {
       queue_.append(pending_);
     }
@@ -158,13 +160,14 @@ void DiskJournal::write_queued(std::unique_lock<std::mutex>& lock) {
   }
   on_safe_();
   if (writer_.wants_preparation()) {
-    (void)writer_.prepare();  // there is room yet; when it is gone, make_room() tells
+    // An error can be ignored while there is still space. wait_for_space() reports it later.
+    (void)writer_.prepare();
     publish_limit();
   }
   lock.lock();
 }
 
-// Asked by probe(), or by an append() that needs more room than there is.
+// Serves a request from probe(), reopen(), or an append() that ran out of space.
 void DiskJournal::repair_now(std::unique_lock<std::mutex>& lock) {
   const std::size_t wanted = room_wanted_;
   const bool anew = std::exchange(anew_, false);

@@ -1,8 +1,8 @@
-// The journal of policy disk: one sync thread, group commit.
+// Journal for Durability::kDisk, with group commit on a dedicated sync thread.
 //
-// The main thread encodes frames and hands them over at flush(); the sync thread
-// takes all there is, writes it, waits for the disk once and raises safe_seq. It
-// alone touches the segments after begin().
+// The main thread encodes frames and queues them in flush(). The sync thread writes everything that
+// is queued, syncs once and advances durable_seq. After start(), only the sync thread writes to the
+// segments.
 #pragma once
 
 #include <atomic>
@@ -20,10 +20,10 @@ namespace vxs::store {
 
 class DiskJournal final : public JournalCore {
  public:
-  /// `on_safe` is called on the sync thread. `carried`: as BatchWriter has it.
+  /// `on_durable` is called on the sync thread. See BatchWriter for `carried_over`.
   DiskJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, std::function<void()> on_safe,
               std::string carried);
-  /// Writes what was flushed, then stops the thread.
+  /// Writes all flushed records, then stops the sync thread.
   ~DiskJournal() override;
 
   [[nodiscard]] bool append_is_durable() const noexcept override { return false; }
@@ -31,7 +31,7 @@ class DiskJournal final : public JournalCore {
   [[nodiscard]] IoResult<void> flush() override;
   [[nodiscard]] bool failing() const noexcept override;
   [[nodiscard]] bool probe() override;
-  /// The sync thread prepares its segments itself.
+  /// Always false, because the sync thread prepares the segments.
   [[nodiscard]] bool wants_preparation() const noexcept override { return false; }
   void prepare() override {}
   void begin(const SegmentOpening& opening, Begin how) override;
@@ -50,27 +50,27 @@ class DiskJournal final : public JournalCore {
   BatchWriter writer_;
   const std::function<void()> on_safe_;
 
-  // Main thread only.
+  // Accessed only by the main thread.
   std::string pending_;
-  std::uint64_t appended_ = 0;  ///< bytes of frames ever accepted
+  std::uint64_t appended_ = 0;  ///< Total bytes of all frames accepted so far.
 
   std::atomic<bool> failed_{false};
-  /// appended_ may grow to here before the segments at hand are full.
+  /// Value of appended_ at which the existing segments are full.
   std::atomic<std::uint64_t> limit_{0};
 
   mutable std::mutex mutex_;
-  std::condition_variable work_;  ///< to the sync thread
-  std::condition_variable done_;  ///< to the main thread
+  std::condition_variable work_;  ///< Wakes the sync thread.
+  std::condition_variable done_;  ///< Wakes the main thread.
   std::string queue_;
-  IoError failure_;    ///< why failed_
-  bool lost_ = false;  ///< records were, and the journal takes no others
+  IoError failure_;    ///< The error that set failed_.
+  bool lost_ = false;  ///< Records were lost, so no more are accepted.
   bool repair_wanted_ = false;
-  bool anew_ = false;            ///< the repair is begin_anew()'s
-  std::size_t room_wanted_ = 0;  ///< a frame that waits for room
+  bool anew_ = false;            ///< The requested repair is a reopen().
+  std::size_t room_wanted_ = 0;  ///< Size of a frame that is waiting for space, or 0.
   bool stop_ = false;
 
-  std::string writing_;        ///< sync thread only
-  std::uint64_t written_ = 0;  ///< bytes of frames written; sync thread only
+  std::string writing_;        ///< Frames being written. Sync thread only.
+  std::uint64_t written_ = 0;  ///< Total bytes of frames written. Sync thread only.
   std::thread thread_;
 };
 

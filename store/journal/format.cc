@@ -14,7 +14,7 @@ constexpr std::uint32_t kBatchMagic = 0x42535856;         // "VXSB"
 constexpr std::uint32_t kBatchTrailerMagic = 0x45535856;  // "VXSE"
 constexpr std::uint32_t kBeginsEmpty = 1;
 
-// Offsets in block A.
+// Field offsets in the identity block.
 constexpr std::size_t kVersionAt = 8;
 constexpr std::size_t kHeaderBytesAt = 12;
 constexpr std::size_t kNumberAt = 16;

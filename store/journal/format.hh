@@ -1,5 +1,5 @@
-// The bytes of a segment file (docs/journal.md): header page, batches, frames.
-// Pure functions over memory; all numbers little-endian.
+// On-disk format of a segment file: header page, batches and frames (see docs/journal.md). A frame
+// holds one record. The functions operate on memory only. All integers are little-endian.
 #pragma once
 
 #include <bit>
@@ -38,39 +38,44 @@ inline constexpr std::size_t kPublishedOffset = 1024;
 inline constexpr std::size_t kFrameHeaderBytes = 24;
 inline constexpr std::size_t kBatchHeaderBytes = 40;
 inline constexpr std::size_t kBatchTrailerBytes = 8;
-/// The largest payload a frame may have.
+/// Maximum size of a frame's payload.
 inline constexpr std::size_t kMaxPayloadBytes = std::size_t{1} << 28;
+/// Frame flag: a reader that does not recognise the record type may skip the record.
 inline constexpr std::uint16_t kFrameMaySkip = 1;
 inline constexpr std::size_t kBootIdBytes = 64;
 
-/// How the bytes get into the segment.
+/// How a segment is written, which determines the layout of its data.
 enum class SegmentKind : std::uint32_t {
-  kMapped = 1,   ///< frames one after the other; the header page's published length ends them
-  kWritten = 2,  ///< batches of frames
+  /// Memory-mapped: consecutive frames, up to the published length in the header page.
+  kMapped = 1,
+  kWritten = 2,  ///< Written with pwrite(): batches of frames.
 };
 
-/// Block A of the header page: what the segment is. Written when the file is made.
+/// The identity block of the header page (block A). Written when the file is created.
 struct SegmentIdentity {
   /// Set by decode_identity(), even if unsupported. encode_identity() writes kJournalVersion.
   std::uint32_t version = kJournalVersion;
   std::uint64_t number = 0;
   std::uint64_t nonce = 0;
-  std::uint64_t incarnation = 0;  ///< counts the daemon's starts
-  std::uint64_t bytes = 0;        ///< the file's size when made
+  std::uint64_t incarnation = 0;  ///< Number of the daemon start that created the segment.
+  std::uint64_t bytes = 0;        ///< File size at creation.
   SegmentKind kind = SegmentKind::kMapped;
   Durability durability = Durability::kProcess;
   std::string boot_id;
 
-  /// The seed of every checksum in the segment.
+  /// Returns the seed for the checksums of the opening block, batches and frames.
   [[nodiscard]] std::uint32_t seed() const noexcept;
 };
 
-/// Block B of the header page: where the segment stands in the log. Written before its first frame.
+/// The opening block of the header page (block B), which gives the segment's position in the log.
+/// Written before the first frame.
 struct SegmentOpening {
   Seq first_seq = 0;
-  /// The record before first_seq; records above it in earlier segments are abandoned.
+  /// The last record before first_seq. Any later records in earlier segments are abandoned, and
+  /// recovery ignores them.
   Seq continues_from = 0;
-  /// The state begins empty here: earlier records and checkpoints are history only.
+  /// The state is reset to empty here. Earlier records and checkpoints are used only for the
+  /// history.
   bool begins_empty = false;
 };
 
@@ -78,14 +83,15 @@ struct SegmentOpening {
 [[nodiscard]] std::string encode_opening(const SegmentOpening& opening, std::uint32_t seed);
 
 enum class HeaderState : std::uint8_t { kGood, kZero, kBad, kUnsupportedVersion };
-/// Both take the whole header page (or what there is of it).
+/// Both decoders take the whole header page, or as much of it as the file contains.
 [[nodiscard]] HeaderState decode_identity(std::string_view page, SegmentIdentity& out);
 [[nodiscard]] HeaderState decode_opening(std::string_view page, std::uint32_t seed,
                                          SegmentOpening& out);
-/// The published length of a mapped segment read from a copy of its page.
+/// Returns the published length of a mapped segment, which is the file offset up to which its
+/// frames are complete. `page` must be a copy of the header page, not the live mapping.
 [[nodiscard]] std::uint64_t decode_published(std::string_view page) noexcept;
 
-/// Bytes a frame takes for a payload of that size, padding to 8 included.
+/// Returns the size of a frame with `payload` bytes of payload, padded to a multiple of 8.
 [[nodiscard]] constexpr std::size_t frame_bytes(std::size_t payload) noexcept {
   return (kFrameHeaderBytes + payload + 7) & ~std::size_t{7};
 }
@@ -95,26 +101,27 @@ struct Frame {
   std::uint16_t type = 0;
   std::uint16_t flags = 0;
   std::string_view payload;
-  std::size_t bytes = 0;  ///< of the whole frame
+  std::size_t bytes = 0;  ///< Size of the whole frame, including header and padding.
 };
 
-/// Fills in a frame's header around a payload that already stands at
-/// out + kFrameHeaderBytes, and zeroes the padding. The checksum is left to seal_frame.
+/// Writes a frame header at `out` and zeroes the padding. The payload is at out +
+/// kFrameHeaderBytes. Call seal_frame() afterwards to add the checksum.
 void put_frame_header(char* out, Seq seq, std::uint16_t type, std::uint16_t flags,
                       std::size_t payload) noexcept;
-/// Stores the checksum of a frame put before.
+/// Computes and stores the checksum of a frame whose header and payload are in place.
 void seal_frame(char* frame, std::uint32_t seed) noexcept;
-/// Size of the frame that begins at `frame` (trusted: our own memory).
+/// Returns the size of the frame at `frame` according to its header, without validating it.
 [[nodiscard]] inline std::size_t framed_bytes(const char* frame) noexcept {
   return frame_bytes(load_le<std::uint32_t>(frame + 4));
 }
 
-/// The frame at the beginning of `bytes`, or nothing if it is not whole and right.
+/// Parses the frame at the start of `bytes`. Returns nullopt if it is incomplete or corrupt. The
+/// returned payload points into `bytes`.
 [[nodiscard]] std::optional<Frame> parse_frame(std::string_view bytes, std::uint32_t seed) noexcept;
 
 struct BatchHeader {
   Seq first_seq = 0;
-  Seq durable_up_to = 0;  ///< everything up to here was safe when the batch was written
+  Seq durable_up_to = 0;  ///< Last record that was durable when the batch was written.
   std::uint64_t payload_bytes = 0;
   std::uint32_t records = 0;
 };
@@ -122,17 +129,18 @@ struct BatchHeader {
 void put_batch_header(char* out, const BatchHeader& header, std::uint32_t seed) noexcept;
 [[nodiscard]] std::optional<BatchHeader> parse_batch_header(std::string_view bytes,
                                                             std::uint32_t seed) noexcept;
-/// The trailer repeats the batch header's checksum: a batch that has it was written to its end.
+/// The trailer repeats the checksum of the batch header. Its presence shows that the batch was
+/// written completely.
 void put_batch_trailer(char* out, const char* batch_header) noexcept;
 [[nodiscard]] bool has_batch_trailer(std::string_view batch, const BatchHeader& header) noexcept;
-/// True if a trailer stands at the beginning of `bytes`, of whatever batch.
+/// Returns true if `bytes` starts with the trailer of any batch.
 [[nodiscard]] bool is_batch_trailer(std::string_view bytes) noexcept;
-/// True where the magic number of a batch stands, whatever its checksum.
+/// Returns true if the header at `data` has the batch magic number. Does not verify the checksum.
 [[nodiscard]] bool looks_like_batch(const char* at) noexcept;
 
 [[nodiscard]] bool all_zero(std::string_view bytes) noexcept;
 
-/// "segment-0000000007" and "checkpoint-00000000000000000042" in their directory.
+/// Format and parse file names such as "segment-0000000007" and "checkpoint-00000000000000000042".
 [[nodiscard]] std::string segment_name(std::uint64_t number);
 [[nodiscard]] std::string checkpoint_name(Seq seq);
 [[nodiscard]] std::optional<std::uint64_t> parse_segment_name(std::string_view name) noexcept;

@@ -1,4 +1,4 @@
-// Opens a journal: recovery, clearing up, and the right kind of writer.
+// Opens a journal: runs recovery, cleans up the directory and selects the implementation.
 #include "store/journal/journal.hh"
 
 #include <algorithm>
@@ -16,18 +16,22 @@ namespace {
 
 using State = FoundSegment::State;
 
-// Frees what the last run reserved and cuts a torn end. Best effort: where it cannot be done, the
-// next segment's opening says the same to the next recovery.
+// Truncates a segment to `valid_bytes`, which frees its preallocated space and removes a torn tail.
+// Returns the resulting size. This is best effort: if it fails, the opening block of the next
+// segment still marks where the valid records end.
 std::uint64_t cut_file(Env& env, const FoundSegment& segment, std::uint64_t keep) {
   if (keep >= segment.file_bytes) return segment.file_bytes;
   auto file = env.open_file(segment.path, true);
   if (!file || !(*file)->truncate(keep)) return segment.file_bytes;
-  // Proves nothing: a failure may have been told to the process before, and only to that one. What
-  // has to be on the disk is written again (Recovery::last_batch()).
+  // A successful sync proves nothing here, because an earlier write error may have been reported
+  // only to the previous process. Data that must be on disk is written again instead (see
+  // Recovery::last_batch()).
   (void)(*file)->sync();
   return keep;
 }
 
+// Registers the recovered segments with `store`. If `may_modify` is set, also removes or truncates
+// their files according to the recovery's plans.
 void adopt_segments(Env& env, const Recovery& recovery, SegmentStore& store, bool touch) {
   const auto& segments = recovery.survey().segments;
   for (std::size_t i = 0; i < segments.size(); ++i) {
@@ -48,7 +52,7 @@ void adopt_segments(Env& env, const Recovery& recovery, SegmentStore& store, boo
   }
 }
 
-// An ended life's checkpoints must not be taken for this one's.
+// After the state is reset, the old checkpoints must not be mistaken for those of the new state.
 void remove_old_life(Env& env, const JournalOptions& options, const Survey& survey) {
   for (const Seq seq : survey.checkpoints) {
     (void)env.remove_file(options.directory + "/" + checkpoint_name(seq));
@@ -87,7 +91,7 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
                                               mapped ? SegmentKind::kMapped : SegmentKind::kWritten,
                                               report.starts + 1, next_number);
   adopt_segments(env, recovery, *store, !recovery.damage());
-  // An earlier run may have had a larger budget, and this one needs a segment at once.
+  // The previous run may have had a larger budget, and this run needs a new segment immediately.
   store->raise_budget(store->bytes() + 2 * options.segment_bytes);
   if (recovery.damage()) {
     report.damage = recovery.damage()->message;
@@ -96,8 +100,8 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
   }
   report.half_checkpoint = !survey.leftovers.empty();
   for (const std::string& path : survey.leftovers) (void)env.remove_file(path);
-  // The records made up for them. Else one would count as "the one before" when the next is
-  // written, and the good one would go.
+  // Remove the corrupt checkpoints, which the replayed records have replaced. Otherwise the next
+  // checkpoint would keep one of them as its predecessor and delete the valid one.
   for (const Seq seq : recovery.bad_checkpoints()) {
     (void)env.remove_file(options.directory + "/" + checkpoint_name(seq));
   }

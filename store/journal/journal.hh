@@ -1,8 +1,10 @@
-// The journal: ONE ordered log of every state change, in append-only segments (docs/journal.md),
-// with checkpoints. See docs/architecture.md, "Journal".
+// The journal is the write-ahead log: a single ordered sequence of all state changes, stored in
+// append-only segments and bounded by checkpoints. See docs/journal.md for the format, and
+// "Journal" in docs/architecture.md for the design.
 //
-// Only the main thread calls Journal, except where said. With kDisk a thread of its own syncs the
-// file. Any thread can read safe records through JournalTail (tail.hh).
+// Journal methods must be called from the main thread unless documented otherwise. With
+// Durability::kDisk, a dedicated thread syncs the files. Any thread can read durable records
+// through a JournalTail (tail.hh).
 #pragma once
 
 #include <chrono>
@@ -24,109 +26,115 @@
 
 namespace vxs::store {
 
+/// The kind of failure that a durable record survives (--durability).
 enum class Durability : std::uint8_t {
-  kMemory,  ///< segments are anonymous memory: nothing survives the process but checkpoints and Git
-  kProcess,  ///< survives the death of the daemon (default)
-  kDisk,     ///< group commit, fdatasync before release: survives a power cut
-  kQuorum,   ///< survives the host: a record is safe when quorum_has() says so
+  /// Segments are anonymous memory. Only checkpoints and the Git history outlive the process.
+  kMemory,
+  kProcess,  ///< Survives a daemon crash. This is the default.
+  kDisk,     ///< Survives power loss. Uses group commit with fdatasync().
+  kQuorum,   ///< Survives loss of the host. See Journal::set_replicated_seq().
 };
 
-/// Records that an earlier daemon could not write to the disk. No client was told of them, so
-/// recovery skips them, even if the kernel still has them in its cache and shows them in the file.
+/// Identifies records that a previous daemon failed to write to disk. They were never acknowledged
+/// to a client, so recovery skips them even if they are still readable from the page cache.
 struct LostRecords {
-  /// The number of that daemon's start: 1 more than the RecoveryReport::starts that it found.
+  /// That daemon's start number: the RecoveryReport::start_count that it recovered, plus 1.
   std::uint64_t start = 0;
-  Seq safe_seq = 0;  ///< the records that it appended above this Seq are lost
+  Seq safe_seq = 0;  ///< The records that it appended after this one are lost.
 };
 
 struct JournalOptions {
-  std::string directory;  ///< segments and checkpoints live here (created 0700)
+  std::string directory;  ///< Holds the segments and checkpoints. Created with mode 0700.
   Durability durability = Durability::kProcess;
   std::uint64_t segment_bytes = 16u << 20;
-  std::uint64_t budget_bytes = 256u << 20;  ///< all segments together
-  std::string boot_id;  ///< names the boot; segments of another boot are history, not state
-  bool keep_after_reboot = true;  ///< --on-reboot restore|reset
-  /// Not 0: ignore the state in the directory and begin with an empty one, as after a reboot. New
-  /// records get numbers above this one, and above all that are found.
+  std::uint64_t budget_bytes = 256u << 20;  ///< Limit on the total size of all segments.
+  /// Identifies the current boot, so that segments from another boot can be recognised.
+  std::string boot_id;
+  bool keep_after_reboot = true;  ///< True for --on-reboot restore, false for reset.
+  /// If non-zero, ignore the state in the directory and start with an empty state, as after a
+  /// reboot. New sequence numbers are greater than this value and than any found in the directory.
   Seq begin_above = 0;
-  /// Open a damaged journal, for reads only: `tree` is the state before the damage, nothing on the
-  /// disk is changed, append() always fails with EIO, and probe() returns false.
+  /// Open a damaged journal read-only instead of failing. The recovered tree is the state before
+  /// the damage. No file is modified, append() always fails with EIO, and probe() returns false.
   bool accept_damage = false;
   std::optional<LostRecords> lost{};
-  /// Open the journal as failing(), and do not write to the disk before the first probe(). Without
-  /// effect on mapped memory, which cannot fail.
+  /// Open the journal in the failing() state, and do not write records before the first probe().
+  /// Has no effect on memory-mapped journals, whose writes cannot fail.
   bool begin_failing = false;
 };
 
-/// A record that was replayed, and its effect. Valid during the call only, but the trees can be
-/// copied, which is cheap.
+/// A replayed record and its effect. The references are valid only during the callback, but the
+/// trees are cheap to copy.
 struct ReplayedRecord {
-  const Record& record;       ///< a CommitRecord or a StateRecord
-  const Tree& before;         ///< the tree without it
-  const Tree& after;          ///< the tree with it; the same version for a StateRecord
-  const SystemState& system;  ///< the state beside the tree, with it
-  /// For DomainIntroduced and DomainGone: whether the domain had a ring before the record.
+  const Record& record;       ///< A CommitRecord or a StateRecord.
+  const Tree& before;         ///< The tree before the record.
+  const Tree& after;          ///< The tree after the record; unchanged for a StateRecord.
+  const SystemState& system;  ///< The system state after the record.
+  /// For DomainIntroduced and DomainGone: true if the domain was introduced before this record.
   bool was_introduced = false;
 };
 
 struct RecoveryReport;
 
-/// Tells the caller of the newest records, because the last run may have died before it sent their
-/// replies and watch events.
+/// Passes the most recent records to the caller during recovery, because the previous run may have
+/// crashed before sending their replies and watch events.
 struct ReplayHook {
-  /// Calls `tell` for the records above this Seq, and puts the requests that they completed into
-  /// RecoveryReport::carried_out. Empty: for no records.
+  /// Records after this sequence number are passed to `on_record`, and the requests that they
+  /// completed are added to RecoveryReport::executed_requests. If unset, no records are reported.
   ///
-  /// Records that the newest checkpoint covers are not replayed, and `tell` does not see them. So a
-  /// checkpoint must only cover records whose replies and events were sent. If
-  /// RecoveryReport::checkpoint_seq > *from, one covers more.
+  /// Records covered by the newest checkpoint are not replayed and so are never reported. A
+  /// checkpoint must therefore cover only records whose replies and events have been sent.
+  /// RecoveryReport::checkpoint_seq > *from indicates that this rule was broken.
   std::optional<Seq> from{};
-  /// May be empty. Called once for each record, in order.
+  /// Optional. Called once per record, in order.
   std::function<void(const ReplayedRecord&)> tell{};
-  /// May be empty. Called once, after the replay and before anything in the directory is changed.
-  /// If it returns an error, open_journal() fails with that message (kIo, ECANCELED).
+  /// Optional. Called once, after the replay and before the directory is modified. If it returns an
+  /// error, open_journal() fails with that message (kIo, ECANCELED).
   std::function<tl::expected<void, std::string>(const Tree& tree, const RecoveryReport& report)>
       confirm{};
 };
 
-/// The newest request of a connection that was carried out, according to the journal.
+/// The most recent request of a connection that the journal records as executed.
 struct CarriedOut {
   std::uint64_t ordinal = 0;
-  bool conflict = false;  ///< the reply is EAGAIN, else OK
-  TxId tx_id = 0;         ///< the transaction that ended with it; 0: none
-  Seq seq = 0;            ///< of the record
+  bool conflict = false;  ///< The reply is EAGAIN if true, and OK otherwise.
+  TxId tx_id = 0;         ///< The transaction that the request ended, or 0.
+  Seq seq = 0;            ///< Sequence number of the request's record.
 };
 
-/// What recovery found, for the log, `vxs status` and the first commit.
+/// Result of recovery. Used for the log, `vxs status` and the first commit.
 struct RecoveryReport {
-  bool fresh = false;       ///< nothing was there: begin with an empty tree
-  bool other_boot = false;  ///< what was found is of another boot
-  Seq checkpoint_seq = 0;   ///< 0: none
-  Seq last_seq = 0;         ///< last record replayed (0: none)
+  bool fresh = false;       ///< No state was found, so the tree starts empty.
+  bool other_boot = false;  ///< The state was written during another boot.
+  Seq checkpoint_seq = 0;   ///< The checkpoint that was loaded, or 0.
+  Seq last_seq = 0;         ///< The last record that was recovered, or 0.
   std::uint64_t records_replayed = 0;
-  std::uint64_t bytes_cut = 0;       ///< of a torn tail
-  std::size_t segments = 0;          ///< each start adds one; it goes when checkpoints cover it
-  bool half_checkpoint = false;      ///< the last run died while it wrote a checkpoint
-  std::uint64_t starts = 0;          ///< number of the last start (StartRecord::incarnation)
-  ConnectionId last_connection = 0;  ///< highest connection id seen
-  HistoryMark history{};             ///< of the last run
-  /// By connection, from records above ReplayHook::from only.
+  std::uint64_t bytes_cut = 0;  ///< Bytes discarded from a torn tail.
+  /// Number of segments replayed. Each start adds one, which remains until checkpoints cover it.
+  std::size_t segments = 0;
+  bool half_checkpoint = false;      ///< The previous run died while writing a checkpoint.
+  std::uint64_t starts = 0;          ///< Number of the last start (StartRecord::incarnation).
+  ConnectionId last_connection = 0;  ///< Highest connection ID seen.
+  HistoryMark history{};             ///< History state of the previous run.
+  /// Last executed request of each connection. Covers only the records after ReplayHook::from.
   std::map<ConnectionId, CarriedOut> carried_out;
-  SystemState system;  ///< the state beside the tree, at the same Seq as the tree
-  /// The guests' sessions that the last run saved at its orderly stop (CheckpointMeta::rings).
-  /// Empty if it ended otherwise or in another boot, or if a start was recorded since. Append the
-  /// record of this start before you change any of these sessions, so that no later start uses old
-  /// ones.
+  SystemState system;  ///< The system state, at the same sequence number as the tree.
+  /// Guest sessions that the previous run saved at a clean shutdown (CheckpointMeta::rings). Empty
+  /// if the shutdown was not clean, if it happened during another boot, or if a start has been
+  /// recorded since. Append this run's StartRecord before modifying any of these sessions, so that
+  /// a later start cannot restore outdated ones.
   std::string rings;
-  std::vector<std::string> notes;  ///< sentences for the operator
-  std::string damage;              ///< accept_damage only: what is damaged; empty: nothing
+  std::vector<std::string> notes;  ///< Messages for the administrator.
+  /// With accept_damage, a description of the damage. Empty if the journal is intact.
+  std::string damage;
 };
 
-/// Why a journal cannot be opened. kDamaged: records that were safe are damaged.
+/// Error from opening a journal or loading a checkpoint. kDamaged means that durable data is
+/// corrupt or missing.
 struct JournalError {
   enum class Kind : std::uint8_t { kIo, kDamaged, kUnsupportedVersion } kind = Kind::kIo;
-  int code = 0;         ///< errno for kIo
-  std::string message;  ///< says file, offset, what is wrong and what to do
+  int code = 0;         ///< The errno value, for kIo.
+  std::string message;  ///< Gives the file, offset, cause and remedy.
 };
 /// Returns the error for a journal or checkpoint file written by an incompatible vxenstored.
 [[nodiscard]] inline tl::unexpected<JournalError> unsupported_format(const std::string& path,
@@ -142,91 +150,99 @@ struct JournalError {
   return tl::unexpected(JournalError{JournalError::Kind::kIo, error.code, error.what});
 }
 
+/// The writing side of an open journal. Create one with open_journal().
 class Journal {
  public:
   virtual ~Journal() = default;
 
-  /// Seq of the last appended record (recovered ones included); 0 if none.
+  /// Returns the sequence number of the last appended or recovered record, or 0 if there is none.
   [[nodiscard]] virtual Seq last_seq() const noexcept = 0;
-  /// All records up to this one are safe, as JournalOptions::durability demands, so that replies
-  /// and events that depend on them may leave. Any thread. Never falls. With kQuorum it begins at
-  /// 0, because it is not yet known which of the recovered records other machines have.
+  /// Returns the sequence number up to which all records are durable according to
+  /// JournalOptions::durability. Replies and events that depend on those records may be sent. The
+  /// value never decreases. With kQuorum it starts at 0, because it is not yet known which of the
+  /// recovered records have been replicated. Thread-safe.
   [[nodiscard]] virtual Seq safe_seq() const noexcept = 0;
-  /// True if a record is safe as soon as append() returns (kMemory, and kProcess on a tmpfs). Then
-  /// safe_seq() == last_seq() always, and no record can be lost.
+  /// Returns true if a record is durable as soon as append() returns (kMemory, and kProcess on a
+  /// tmpfs). In that case durable_seq() always equals last_seq(), and no record can be lost.
   [[nodiscard]] virtual bool append_is_durable() const noexcept = 0;
-  /// kQuorum only: all records up to `seq`, which is not above last_seq(), are kept by a majority
-  /// of other machines.
+  /// For kQuorum only: reports that a quorum of other machines has stored all records up to `seq`.
+  /// REQUIRES: seq <= last_seq().
   virtual void quorum_has(Seq /*seq*/) {}
 
-  /// Appends a record, whose seq must be last_seq() + 1. If append_is_durable(), it is safe on
-  /// return, and no system call is needed unless a segment is full. Otherwise it is buffered until
-  /// flush(). Error (ENOSPC, also for a full budget, EIO, EROFS, …): nothing was appended, so do
-  /// not change the state.
+  /// Appends a record, whose sequence number must be last_seq() + 1. If append_is_durable(), the
+  /// record is durable on return, and no system call is made unless the segment is full. Otherwise
+  /// the record is buffered until flush().
+  ///
+  /// On error (such as EIO, EROFS, or ENOSPC for a full disk or an exhausted budget), nothing was
+  /// appended and the caller must not apply the change.
   [[nodiscard]] virtual IoResult<void> append(const Record& record) = 0;
 
-  /// Writes all buffered records, at the end of a pass of the event loop. With kProcess they are
-  /// safe on return, with kDisk when `on_safe` is called. Error, possibly of an earlier call: the
-  /// records could be written neither to their segment nor to a new one. Those above safe_seq() are
-  /// lost, and the journal takes no more. End the process; the next one opens the journal with
-  /// JournalOptions::lost.
+  /// Writes all buffered records. Call it at the end of each loop iteration. With kProcess the
+  /// records are durable on return; with kDisk, when `on_durable` is called.
+  ///
+  /// An error, which may come from an earlier call, means that the records could not be written to
+  /// their segment or to a new one. The records after durable_seq() are lost and the journal
+  /// accepts no more. The process must exit, and its successor must set JournalOptions::lost.
   [[nodiscard]] virtual IoResult<void> flush() = 0;
-  /// True while append() refuses all records, without a system call. It ends when probe() succeeds.
+  /// Returns true while append() rejects all records without attempting any I/O. A successful
+  /// probe() ends this state.
   [[nodiscard]] virtual bool failing() const noexcept = 0;
-  /// True if it is failing() for ever: the journal is damaged (JournalOptions::accept_damage), or
-  /// was made by make_refusing_journal().
+  /// Returns true if the journal is permanently failing(), because it is damaged
+  /// (JournalOptions::accept_damage) or was created by make_read_only_journal().
   [[nodiscard]] virtual bool damaged() const noexcept { return false; }
-  /// Call it now and then while failing(): tries to write again. True: append() works again.
+  /// Tries to make the journal writable again, and returns true on success. Call it periodically
+  /// while failing().
   [[nodiscard]] virtual bool probe() = 0;
 
-  /// Call prepare() whenever wants_preparation() is true. It makes the next segment early, so that
-  /// append() need not wait for slow system calls. On mapped memory the first call starts a thread
-  /// that makes the segment, and the second one takes it.
+  /// Call prepare() whenever wants_preparation() is true. It creates the next segment in advance,
+  /// so that append() does not block on slow system calls. For a memory-mapped journal, the first
+  /// call starts a thread that creates the segment, and the second call collects the result.
   [[nodiscard]] virtual bool wants_preparation() const noexcept = 0;
   virtual void prepare() = 0;
 
-  /// False: the file that records are written to was removed.
+  /// Returns false if the file of the current segment has been deleted.
   [[nodiscard]] virtual bool is_in_place() const { return true; }
-  /// Continues in a new segment, after somebody removed the directory and it was made again.
-  /// The directory must have a checkpoint at last_seq(). REQUIRES: that record is safe. Error:
-  /// records still go to the removed file.
+  /// Continues in a new segment after the journal directory was deleted and recreated. If this
+  /// fails, records are still written to the deleted file.
+  ///
+  /// REQUIRES: record last_seq() is durable, and the directory contains a checkpoint at it.
   [[nodiscard]] virtual IoResult<void> begin_anew() { return {}; }
 
-  /// Bytes of all segments on disk. Any thread.
+  /// Returns the total size of all segments. Thread-safe.
   [[nodiscard]] virtual std::uint64_t bytes() const noexcept = 0;
-  /// Bytes appended since the newest checkpoint.
+  /// Returns an estimate of the number of bytes appended since the newest checkpoint.
   [[nodiscard]] virtual std::uint64_t bytes_since_checkpoint() const noexcept = 0;
   /// Raises JournalOptions::budget_bytes. A smaller value is ignored, because it could leave no
-  /// room for the next segment, and then nothing would ever be freed.
+  /// space for the next segment, after which nothing would ever be freed.
   virtual void raise_budget(std::uint64_t /*bytes*/) {}
-  /// A checkpoint of the state at `seq` is complete and synced.
+  /// Reports that the checkpoint at `seq` is complete and synced.
   virtual void checkpoint_done(Seq seq) = 0;
-  /// History needs no records up to `seq` any more. Removes the segments that are also covered by
-  /// the checkpoint before the newest one, or by the newest one if more than half of the budget is
-  /// used.
+  /// Reports that the history no longer needs the records up to `seq`. Removes their segments if
+  /// the previous checkpoint also covers them. If more than half of the budget is in use, coverage
+  /// by the newest checkpoint is sufficient.
   virtual void history_done(Seq seq) = 0;
 };
 
-/// Opens or creates the journal in options.directory and recovers the state: loads the newest good
-/// checkpoint and replays the records behind it, into `tree` and report.system. `tree` has to be
-/// the initial tree; it stays as it is if there is nothing to recover, or if the state is of
-/// another boot and keep_after_reboot is false. New records get numbers above all that are found.
+/// Opens or creates the journal in options.directory and recovers the state into `tree` and
+/// report.system, by loading the newest valid checkpoint and replaying the records after it. On
+/// entry, `tree` must be the initial tree. It is left unchanged if there is nothing to recover, or
+/// if the state is from another boot and restore_on_reboot is false. New sequence numbers are
+/// greater than any found in the directory.
 ///
-/// - `on_safe` is called by the sync thread (kDisk) when safe_seq() rose or flush() has an error to
-///   return. It should only wake the main loop.
-/// - To begin with a state from elsewhere, write it with write_checkpoint() into an empty directory
-///   first.
-/// - If no segment can be made (disk full, read-only), the journal opens as failing(), and only the
-///   state can be read.
-/// - With kQuorum the directory has to be on a tmpfs; elsewhere it is an error.
-/// - The caller has to hold the lock on the directory, because it is not checked here.
-/// - `env`, `perms` and what `tree` needs must outlive the journal.
+/// - With kDisk, the sync thread calls `on_durable` when durable_seq() has advanced or flush() has
+///   an error to report. The callback should only wake the main loop.
+/// - To start from an external state, first write it to an empty directory with write_checkpoint().
+/// - If no segment can be created (the disk is full or read-only), the state is still recovered,
+///   but the journal is failing().
+/// - With kQuorum, the directory must be on a tmpfs; otherwise an error is returned.
+/// - The caller must hold the lock on the directory. This is not checked.
+/// - `env`, `perms` and the objects that `tree` refers to must outlive the journal.
 [[nodiscard]] tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
     Env& env, const JournalOptions& options, PermTable& perms, Tree& tree, RecoveryReport& report,
     std::function<void()> on_safe, const ReplayHook& replay = {});
 
-/// A journal that refuses every record with `failure`, for a state that could not be written to the
-/// directory. It is damaged(), its last_seq() is `last_seq`, and it does not use the disk.
+/// Returns a journal that rejects every record with `failure`, for serving a state that could not
+/// be written to the directory. The journal is damaged(), reports `last_seq`, and performs no I/O.
 [[nodiscard]] std::unique_ptr<Journal> make_refusing_journal(Env& env,
                                                              const JournalOptions& options,
                                                              Seq last_seq, IoError failure);

@@ -23,7 +23,8 @@ IoError JournalCore::failing_still() {
 
 void JournalCore::checkpoint_done(Seq seq) {
   if (seq <= checkpoint_seq_) return;
-  // The log since the old checkpoint is taken as evenly filled: an estimate is all its users need.
+  // Assume that all records since the old checkpoint have the same size. Callers only need an
+  // estimate.
   const Seq before = last_seq_ - std::min(checkpoint_seq_, last_seq_);
   const Seq after = last_seq_ - std::min(seq, last_seq_);
   if (before > 0) {
@@ -42,8 +43,8 @@ void JournalCore::history_done(Seq seq) {
   remove_covered();
 }
 
-// Until the checkpoint before the newest covers them: should the newest be damaged, nothing is
-// lost.
+// Segments are normally kept until the previous checkpoint covers them, so that nothing is lost if
+// the newest checkpoint is corrupt.
 void JournalCore::remove_covered() {
   if (!removes_) return;
   store_->remove_covered(std::min(previous_checkpoint_, history_seq_));

@@ -1,4 +1,5 @@
-// What the journals of all policies share: encoding, counting, removal.
+// Base class of all Journal implementations. Handles record encoding, size accounting and the
+// removal of segments that are no longer needed.
 #pragma once
 
 #include <memory>
@@ -12,7 +13,7 @@ namespace vxs::store {
 
 class JournalCore : public Journal {
  public:
-  /// `removes`: covered segments may go.
+  /// If `may_remove_segments` is false, segments are kept even when they are no longer needed.
   JournalCore(std::shared_ptr<SegmentStore> store, Seq last_seq, bool removes = true);
 
   [[nodiscard]] Seq last_seq() const noexcept final { return last_seq_; }
@@ -28,28 +29,28 @@ class JournalCore : public Journal {
   void checkpoint_done(Seq seq) final;
   void history_done(Seq seq) final;
 
-  /// What recovery knows: the newest checkpoint, the one before it (0: none), and the bytes of
-  /// records replayed after the newest.
+  /// Sets the checkpoint state found by recovery: the newest checkpoint, the previous one (or 0),
+  /// and the number of bytes replayed after the newest.
   void set_checkpoint(Seq seq, Seq previous, std::uint64_t bytes_since) noexcept;
   enum class Begin : std::uint8_t {
     kAtOnce,
-    kFailing,  ///< with the first probe(): JournalOptions::begin_failing
+    kFailing,  ///< Defers the start until the first probe(). See JournalOptions::start_failing.
   };
-  /// Opens the first segment of this run. Failure leaves the journal failing().
+  /// Opens the first segment of this run. On error, the journal is left failing().
   virtual void begin(const SegmentOpening& opening, Begin how) = 0;
   [[nodiscard]] const std::shared_ptr<SegmentStore>& store() const noexcept { return store_; }
 
  protected:
-  /// Checks and measures a record; `frame` becomes the bytes of its frame.
+  /// Validates a record and computes the sizes of its payload and its frame, in bytes.
   [[nodiscard]] IoResult<void> measure(const Record& record, std::size_t& payload,
                                        std::size_t& frame);
-  /// Writes the measured record as an unsealed frame.
+  /// Encodes the record last passed to measure() as a frame, without the checksum.
   void put_frame(const Record& record, std::size_t payload, char* out) const;
   void count_append(Seq seq, std::size_t frame) noexcept {
     last_seq_ = seq;
     since_checkpoint_ += frame;
   }
-  /// Why nothing is taken between Begin::kFailing and the first probe().
+  /// Returns the error that append() reports between StartMode::kFailing and the first probe().
   [[nodiscard]] static IoError failing_still();
 
   const std::shared_ptr<SegmentStore> store_;
@@ -62,9 +63,9 @@ class JournalCore : public Journal {
   const bool removes_;
   Seq last_seq_;
   Seq checkpoint_seq_ = 0;
-  Seq previous_checkpoint_ = 0;  ///< 0: what came before is the records from the beginning
+  Seq previous_checkpoint_ = 0;  ///< If 0, the fallback is a replay from the first record.
   Seq history_seq_ = 0;
-  /// Segments may be kept that only the checkpoint before the newest needs.
+  /// Segments may remain that are needed only to recover from the previous checkpoint.
   bool has_spare_ = false;
   std::uint64_t since_checkpoint_ = 0;
 };

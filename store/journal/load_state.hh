@@ -1,5 +1,5 @@
-// Reads the state a journal directory leads to, as a start would, and changes nothing: for tools,
-// beside a running daemon too.
+// Read-only recovery for tools. Loads the state from a journal directory as the daemon would at
+// start-up, but modifies nothing, so it can be used while the daemon is running.
 #pragma once
 
 #include <string>
@@ -11,11 +11,13 @@
 
 namespace vxs::store {
 
-/// `tree` came with the initial permissions; it and `report` (its system too) are the state after
-/// report.last_seq then. report.fresh: there is no state, also where there is no such directory. Of
-/// another boot or not, it is read. While a daemon writes, what it adds meanwhile may or may not be
-/// seen; what it removes meanwhile is an error, so try again. Errors: as open_journal's; damage is
-/// one (the message says where).
+/// Loads the state after record report.last_seq into `tree` and report.system, even if it is from
+/// another boot. On entry, `tree` must be the initial tree. Sets report.fresh if there is no state
+/// or the directory does not exist.
+///
+/// Records that a running daemon appends during the call may or may not be included. If the daemon
+/// removes a file during the call, the call can fail and should be retried. Errors are those of
+/// open_journal(). Damage is always an error, and the message gives its location.
 [[nodiscard]] tl::expected<void, JournalError> load_state(Env& env, const std::string& directory,
                                                           const std::string& boot_id,
                                                           PermTable& perms, Tree& tree,

@@ -9,12 +9,12 @@
 namespace vxs::store {
 namespace {
 
-/// The size of a start's first segment. It is small because clients wait while its pages are made
-/// (16 MiB: 10 ms). A thread makes the later segments.
+/// Size of the first segment of a run. It is small because clients wait while its pages are
+/// allocated, which takes 10 ms for 16 MiB. Later segments are created on a background thread.
 constexpr std::uint64_t kFirstBytes = 1U << 20;
 
 void publish(char* base, std::uint64_t length) noexcept {
-  // The file is shared with other processes: a plain word there, an atomic only in our use of it.
+  // Other processes read this file, so the field is a plain word that is accessed atomically.
   auto* word = reinterpret_cast<std::uint64_t*>(base + kPublishedOffset);
   std::atomic_ref<std::uint64_t>(*word).store(length, std::memory_order_release);
 }
@@ -32,7 +32,7 @@ MappedJournal::MappedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq,
 MappedJournal::~MappedJournal() { store_->discard(std::move(next_)); }
 
 void MappedJournal::enter(std::shared_ptr<Segment> segment, const SegmentOpening& opening) {
-  (void)store_->activate(segment, opening);  // a store to memory: cannot fail
+  (void)store_->activate(segment, opening);  // Cannot fail: it only writes to memory.
   current_ = std::move(segment);
   base_ = reinterpret_cast<char*>(current_->mapping->bytes().data());
   size_ = current_->mapping->bytes().size();
@@ -42,7 +42,7 @@ void MappedJournal::enter(std::shared_ptr<Segment> segment, const SegmentOpening
   VXS_CRASH_POINT("start-segment-entered");
 }
 
-void MappedJournal::begin(const SegmentOpening& opening, Begin /*how*/) {
+void MappedJournal::begin(const SegmentOpening& opening, Begin /*mode*/) {
   pending_ = opening;
   auto made = store_->create(0, kFirstBytes);
   if (!made) {
@@ -55,7 +55,7 @@ void MappedJournal::begin(const SegmentOpening& opening, Begin /*how*/) {
 IoResult<void> MappedJournal::begin_anew() {
   assert(safe_seq() == last_seq());
   if (preparer_.started()) collect_prepared();
-  store_->discard(std::move(next_));  // it may be of the directory before
+  store_->discard(std::move(next_));  // It may belong to the removed directory.
   auto made = store_->create(0, kFirstBytes);
   if (!made) return tl::unexpected(made.error());
   failure_ = {};
@@ -139,7 +139,7 @@ void MappedJournal::collect_prepared() {
   if (made) {
     next_ = std::move(*made);
   } else {
-    prepare_at_ = fill_ + size_ / 32;  // there is room yet: ask again a little later
+    prepare_at_ = fill_ + size_ / 32;  // There is still space, so retry later.
   }
 }
 

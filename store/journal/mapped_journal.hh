@@ -1,5 +1,5 @@
-// The journal over mapped memory: policies process and quorum on tmpfs, and policy memory.
-// An append is a memcpy and one release store.
+// Memory-mapped journal, used for Durability::kMemory, and for kProcess and kQuorum on a tmpfs. An
+// append is a memory copy followed by one release store.
 #pragma once
 
 #include <memory>
@@ -12,7 +12,7 @@ namespace vxs::store {
 
 class MappedJournal final : public JournalCore {
  public:
-  /// Unless `append_is_durable`, records are safe when quorum_has() says so.
+  /// If `append_is_durable` is false, records become durable through set_replicated_seq().
   MappedJournal(std::shared_ptr<SegmentStore> store, Seq last_seq, bool append_is_durable);
   ~MappedJournal() override;
 
@@ -37,12 +37,12 @@ class MappedJournal final : public JournalCore {
   SegmentPreparer preparer_;
   std::shared_ptr<Segment> current_;
   std::shared_ptr<Segment> next_;
-  char* base_ = nullptr;  ///< of current_
+  char* base_ = nullptr;  ///< Start of current_'s mapping.
   std::size_t fill_ = 0;
   std::size_t size_ = 0;
-  std::size_t prepare_at_ = 0;  ///< fill from which the next segment is wanted
-  SegmentOpening pending_;      ///< of a first segment that could not be made yet
-  IoError failure_;             ///< code 0: none
+  std::size_t prepare_at_ = 0;  ///< Write offset at which to prepare the next segment.
+  SegmentOpening pending_;      ///< Opening block of the first segment, kept for retries.
+  IoError failure_;             ///< The code is 0 unless failing().
 };
 
 }  // namespace vxs::store

@@ -1,4 +1,5 @@
-// Records to bytes and back: the protobuf wire format of record.proto, by hand.
+// Encodes and decodes journal records. The protobuf wire format of record.proto is implemented by
+// hand, to avoid copies.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +19,7 @@
 
 namespace vxs::store {
 
-/// record.proto's RecordType.
+/// Mirrors RecordType in record.proto.
 enum class RecordType : std::uint16_t {
   kNone = 0,
   kCommit = 1,
@@ -36,16 +37,17 @@ enum class RecordType : std::uint16_t {
   kDomainFeatures = 41,
 };
 
-/// Encodes one record after the other, in two steps so that the bytes go straight to
-/// their place. Keeps its scratch memory: no allocation once warm. One thread at a time.
+/// Encodes records in two steps, measure() and write(), so that the output can go directly to its
+/// destination. Scratch buffers are reused, so there are no allocations after warm-up. Not
+/// thread-safe.
 class RecordEncoder {
  public:
-  /// The payload's size, or nothing for a record that could not be read back (a change without a
-  /// path or permissions where its kind needs them, a kind out of range, a state change
-  /// without the name it is about).
+  /// Sets `size` to the payload size in bytes. Returns false if the record could not be decoded
+  /// again: a change lacks its path or required permissions, a kind is out of range, or a state
+  /// change lacks its watch path or quota name.
   [[nodiscard]] bool measure(const Record& record, std::size_t& size);
-  /// Writes exactly the measured bytes. The last measure() must have been of the same, unchanged
-  /// record, and have returned true.
+  /// Writes exactly the measured number of bytes. REQUIRES: the last call to measure() was for the
+  /// same, unmodified record and returned true.
   void write(const Record& record, char* out) const;
 
   [[nodiscard]] static RecordType type_of(const Record& record) noexcept;
@@ -56,33 +58,35 @@ class RecordEncoder {
   [[nodiscard]] std::uint32_t list_number(const PermSet* set);
   [[nodiscard]] std::size_t measure_lists();
 
-  /// A domid, and which of its domains.
+  /// A domid and its incarnation.
   using Life = std::pair<DomId, std::uint64_t>;
-  /// record.proto's Change.
+  /// Corresponds to the Change message in record.proto.
   struct Step {
     const Change* change;
-    std::uint32_t list;    ///< 1 + index into lists_; 0 for none
-    std::uint32_t above;   ///< how many changes before it are the same, done to the nodes above
-    std::uint32_t shared;  ///< bytes that its path has in common with the last step's
+    std::uint32_t list;    ///< 1-based index into lists_, or 0 if there is no list.
+    std::uint32_t above;   ///< Number of preceding changes that do the same to ancestors.
+    std::uint32_t shared;  ///< Length of the prefix shared with the previous path.
   };
-  std::size_t origin_size_ = 0;        ///< of the record that was measured
-  std::vector<const PermSet*> lists_;  ///< distinct lists in order of first use
-  std::unordered_map<const PermSet*, std::uint32_t> numbers_;  ///< of lists_, if there are many
-  std::string list_bytes_;                                     ///< the lists' entries, encoded
-  std::vector<std::size_t> list_ends_;                         ///< of each list, in list_bytes_
-  std::map<Life, std::uint32_t> lives_;  ///< numbers of those in the lists, if there are many
+  std::size_t origin_size_ = 0;        ///< Encoded size of the measured record's origin.
+  std::vector<const PermSet*> lists_;  ///< Distinct permission lists, in order of first use.
+  /// Index of lists_. Built only for records with many lists.
+  std::unordered_map<const PermSet*, std::uint32_t> numbers_;
+  std::string list_bytes_;              ///< The encoded entries of all lists.
+  std::vector<std::size_t> list_ends_;  ///< End offset of each list in list_bytes_.
+  /// Numbers assigned to the domains in the lists. Used only if the lists have many entries.
+  std::map<Life, std::uint32_t> lives_;
   std::vector<Step> steps_;
 };
 
-/// Decodes one record after the other. What it gave out (its views point into the payload)
-/// is valid until the next decode(). One thread, the PermTable's.
+/// Decodes records. A returned record is valid until the next call to decode(), and its views may
+/// point into the payload. Must be used on the thread that owns the PermTable.
 class RecordDecoder {
  public:
   explicit RecordDecoder(PermTable& perms) : perms_(perms) {}
 
   enum class Failure : std::uint8_t {
-    kUnknownType,  ///< of a newer version; the frame's may-skip bit decides
-    kMalformed,    ///< not what an encoder of any version writes
+    kUnknownType,  ///< Written by a newer version. Skippable if the frame has kFrameMaySkip.
+    kMalformed,    ///< Invalid in every version.
   };
   [[nodiscard]] tl::expected<const Record*, Failure> decode(Seq seq, std::uint16_t type,
                                                             std::string_view payload);
@@ -95,8 +99,9 @@ class RecordDecoder {
   std::vector<std::uint32_t> list_numbers_;
   std::vector<PermRef> lists_;
   std::vector<protocol::PermEntry> entries_;
-  std::vector<protocol::PermEntry> lives_;  ///< those that the record's lists named, in this order
-  std::pmr::monotonic_buffer_resource paths_;  ///< those that are put together
+  /// Domains that the record's permission lists refer to, in order of first use.
+  std::vector<protocol::PermEntry> lives_;
+  std::pmr::monotonic_buffer_resource paths_;  ///< Storage for paths rebuilt from a shared prefix.
 };
 
 }  // namespace vxs::store

@@ -11,7 +11,7 @@ namespace {
 using wire::FieldReader;
 using wire::unzigzag;
 
-// "/", or components without empty ones between; or one of the special names.
+// Accepts "/", an absolute path without empty components, or a special path starting with '@'.
 bool plausible_path(std::string_view path) noexcept {
   if (path.empty()) return false;
   if (path.front() == '@') return path.find('/') == std::string_view::npos;
@@ -22,7 +22,7 @@ bool plausible_path(std::string_view path) noexcept {
 
 }  // namespace
 
-/// The decoder's steps; a class of its own to keep the field walk out of the header.
+/// Parses one payload. A separate class keeps the parsing code out of the header.
 class RecordDecoder::Parser {
  public:
   explicit Parser(RecordDecoder& decoder) noexcept : d_(decoder) {
@@ -78,7 +78,7 @@ class RecordDecoder::Parser {
   }
 
  private:
-  /// The fields that commits and conflicts share; `own` is told of the others.
+  /// Parses the fields common to commits and conflicts, and passes all others to `handle_field`.
   template <typename Own, typename RecordOfChanges>
   bool changes_and(const Own& own, std::string_view payload, RecordOfChanges& record) {
     FieldReader in(payload);
@@ -157,11 +157,11 @@ class RecordDecoder::Parser {
   static bool life(EntryReader& in, protocol::PermEntry& out) {
     std::uint64_t number = 0;
     if (!in.varint(number) || !domid(number, out.domid) || !in.varint(number)) return false;
-    out.incarnation = number - 1;  // 0: a stale one's
+    out.incarnation = number - 1;  // An encoded 0 wraps around to kIncarnationStale.
     return true;
   }
 
-  /// The path that begins with so many bytes of the one before it.
+  /// Prepends the first `prefix_length` bytes of `previous_path` to `path`.
   bool join(std::string_view before, std::uint64_t shared, std::string_view& path) {
     if (shared > before.size()) return false;
     const std::size_t size = static_cast<std::size_t>(shared) + path.size();
@@ -202,8 +202,8 @@ class RecordDecoder::Parser {
     return above == 0 || same_above(above);
   }
 
-  /// What the last change does is done, implicitly, to `count` nodes above it first, the topmost
-  /// first.
+  /// Inserts implicit changes before the last change that apply the same operation to its `count`
+  /// nearest ancestors, topmost first.
   bool same_above(std::uint64_t count) {
     const Change last = d_.changes_.back();
     const auto depth = static_cast<std::uint64_t>(std::ranges::count(last.path, '/'));
@@ -229,7 +229,7 @@ class RecordDecoder::Parser {
     return kind == ChangeKind::kCreate || kind == ChangeKind::kSetPerms;
   }
 
-  // Last, since protobuf allows fields in any order.
+  // Resolves permission list numbers. Runs last, because protobuf allows fields in any order.
   bool bind_lists() {
     for (std::size_t i = 0; i < d_.changes_.size(); ++i) {
       Change& change = d_.changes_[i];

@@ -9,10 +9,10 @@ namespace {
 
 using namespace wire;
 
-// So many lists of a record are looked through one after the other; more are looked up.
+// Up to this many permission lists per record are searched linearly. More use a hash table.
 constexpr std::size_t kListsSearched = 16;
-// Where the lists have no more entries, each names its domain: to look for it costs more than it
-// saves.
+// If the lists have at most this many entries in total, domains are not deduplicated, because the
+// lookup would cost more than it saves.
 constexpr std::size_t kEntriesNotSearched = 4;
 
 std::size_t origin_size(const Origin& origin) noexcept {
@@ -35,8 +35,8 @@ char* put_origin(char* out, const Origin& origin, std::size_t size) noexcept {
   return put_number(out, 9, origin.first_seq);
 }
 
-/// How many bytes `path` has in common with the one before it, if they are worth the two bytes that
-/// it takes to say so.
+/// Returns the length of the common prefix of the two paths, or 0 if it is too short to be worth
+/// the two bytes needed to encode it.
 std::uint32_t shared_bytes(std::string_view before, std::string_view path) noexcept {
   constexpr std::size_t kMostShared = 127;
   const std::size_t most = std::min({before.size(), path.size(), kMostShared});
@@ -52,8 +52,8 @@ bool has_perms(ChangeKind kind) noexcept {
   return kind == ChangeKind::kCreate || kind == ChangeKind::kSetPerms;
 }
 
-// True if `change` does to the node above `next`'s, implicitly, what `next` does to its own. The
-// record then only counts it.
+// Returns true if `change` implicitly applies the same operation as `next` to the parent of
+// `next`'s node. Such changes are encoded only as a count.
 bool is_implied_by(const Change& change, const Change& next) noexcept {
   if (!change.implicit || change.kind != next.kind || !has_perms(change.kind) ||
       change.perms != next.perms || (has_value(change.kind) && !change.value.empty())) {
@@ -147,7 +147,7 @@ std::size_t RecordEncoder::measure_lists() {
       if (life != count) continue;
       ++count;
       put(entry.domid);
-      put(entry.incarnation + 1);  // a stale one's is 0
+      put(entry.incarnation + 1);  // kIncarnationStale wraps around to 0.
     }
     list_ends_.push_back(list_bytes_.size());
     size += message_size(message_size(list_bytes_.size() - begin));

@@ -74,7 +74,7 @@ tl::expected<void, JournalError> Recovery::run() {
   }
   auto replayed = replay();
   if (replayed && stop_before_ != kNoLimit) {
-    // A record did not fit and may be half applied: once more, up to it.
+    // A record failed to apply and may be partly applied. Start again and stop before that record.
     tree_ = initial_;
     report_.system = {};
     report_.records_replayed = 0;
@@ -119,7 +119,7 @@ tl::expected<void, JournalError> Recovery::load_newest_checkpoint() {
   expected_ = base_first_;
   for (std::size_t i = survey_.checkpoints.size(); i-- > 0;) {
     const Seq seq = survey_.checkpoints[i];
-    if (seq < base_first_) break;  // of a life that ended
+    if (seq < base_first_) break;  // Predates the last state reset.
     if (seq >= stop_before_) continue;
     auto meta = load_checkpoint(env_, path_of(seq), perms_, tree_, report_.system);
     if (meta) {
@@ -155,7 +155,8 @@ void Recovery::look_at_boot() {
   }
 }
 
-// State of another boot that is not wanted: only its numbers count.
+// Used when the existing state is discarded. Scans the segments only for their sequence numbers and
+// counters, so that new ones can continue from there.
 void Recovery::find_highest() {
   if (!survey_.checkpoints.empty()) last_seq_ = survey_.checkpoints.back();
   for (std::size_t i = 0; i < survey_.segments.size(); ++i) {
@@ -179,7 +180,7 @@ void Recovery::find_highest() {
   }
   report_.checkpoint_seq = 0;
   report_.fresh = false;
-  if (options_.begin_above != 0) {  // the caller knows why
+  if (options_.begin_above != 0) {  // The caller requested the reset, so no note is needed.
     last_seq_ = std::max(last_seq_, options_.begin_above);
     return;
   }
@@ -208,7 +209,7 @@ tl::expected<void, JournalError> Recovery::replay() {
       return {};
     }
     begun = true;
-    ++report_.segments;  // not those that only history still needs
+    ++report_.segments;  // Excludes segments that are kept only for the history.
     auto more = replay_segment(i);
     if (!more) return tl::unexpected(more.error());
     if (!*more) return {};
@@ -216,9 +217,10 @@ tl::expected<void, JournalError> Recovery::replay() {
   return {};
 }
 
-// Whether a reboot may have taken what is missing in segment `index`, of such an identity. Not
-// where a later one was begun in this boot: it continues from what could be read then. Nor where
-// one was synced, which promises what it continues from.
+// Returns true if a reboot can explain missing data in segment `index`, which has the given
+// identity. This requires that the segment and all later ones were written with
+// Durability::kProcess during another boot. A segment started during this boot continues from
+// records that were readable at the time, and a synced segment guarantees the records before it.
 bool Recovery::may_be_lost(std::size_t index, const SegmentIdentity& identity) const noexcept {
   const auto keeps = [this](const SegmentIdentity& of) {
     return of.durability != Durability::kProcess || same_boot(of);
@@ -230,8 +232,9 @@ bool Recovery::may_be_lost(std::size_t index, const SegmentIdentity& identity) c
                       });
 }
 
-// The first segment of a life and every checkpoint are synced with their names: a beginning that is
-// gone (`begun` false) is damage under any policy.
+// Handles a gap before segment `index`. Checkpoints and the first segment after a state reset are
+// always synced together with their directory entries. If neither was found (`has_base_state` is
+// false), the gap is therefore damage in every durability mode.
 void Recovery::missing_before(std::size_t index, bool begun) {
   const FoundSegment& segment = survey_.segments[index];
   const std::string what = "it begins with Seq " + std::to_string(segment.opening.first_seq) +
@@ -245,7 +248,7 @@ void Recovery::missing_before(std::size_t index, bool begun) {
   drop_from(index);
 }
 
-// A header that cannot be read: was it ever safe?
+// Handles a segment with an unreadable header. This is damage unless a reboot can explain it.
 void Recovery::unreadable_segment(std::size_t index) {
   const FoundSegment& segment = survey_.segments[index];
   const SegmentIdentity* near = nullptr;
@@ -253,7 +256,8 @@ void Recovery::unreadable_segment(std::size_t index) {
     if (survey_.segments[i].state != State::kActive) continue;
     if (near == nullptr || i < index) near = &survey_.segments[i].identity;
   }
-  // Without a neighbour the checkpoint tells the boot: segments went because it covers them.
+  // If there is no other segment, the earlier ones were removed because a checkpoint covers them,
+  // so use the boot ID of that checkpoint.
   const bool lost = near != nullptr
                         ? may_be_lost(index, *near)
                         : options_.durability == Durability::kProcess && report_.other_boot;
@@ -278,8 +282,8 @@ void Recovery::drop_from(std::size_t index) {
   }
 }
 
-// Of one that was mapped in this boot only what was published counts; the rest, up to 16 MiB, is
-// room.
+// For a mapped segment of this boot, reads only up to the published length. The remainder, up to 16
+// MiB, is unused.
 IoResult<std::string> Recovery::read_segment(const FoundSegment& segment) const {
   const bool bounded = segment.identity.kind == SegmentKind::kMapped &&
                        same_boot(segment.identity) && segment.published >= kSegmentHeaderBytes &&
@@ -313,7 +317,8 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
     verdicts_[index].last_seq = reached;
     last_batch_ = reached > report_.checkpoint_seq ? batch : std::string_view();
     if (step == SegmentScan::Step::kRecord) {
-      // The rest was abandoned; or carried over, and the disk may have it here only.
+      // The remaining records were abandoned or carried over to the next segment. Keep carried-over
+      // records, because this may be their only copy on disk.
       const bool may_count = segment.identity.durability == Durability::kDisk;
       verdicts_[index].keep = may_count ? file->find_last_not_of('\0') + 1 : at;
       return true;
@@ -328,6 +333,8 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
   }
 }
 
+// Handles the end of a segment's readable records by recording damage or truncating the log if
+// necessary. Returns true if the replay continues with the next segment.
 bool Recovery::segment_ended(std::size_t index, Seq reached, bool torn, bool damaged,
                              std::uint64_t offset, std::uint64_t cut, const std::string& reason) {
   const FoundSegment& segment = survey_.segments[index];
@@ -336,16 +343,18 @@ bool Recovery::segment_ended(std::size_t index, Seq reached, bool torn, bool dam
                                  survey_.segments.end(),
                                  [](const FoundSegment& s) { return s.state == State::kBad; });
   if (limits_[index] != kNoLimit && reached >= limits_[index]) {
-    return true;  // what is wrong lies in an abandoned tail
+    return true;  // Any corruption is in the abandoned tail.
   }
   const bool clean = !torn && !damaged;
   if (clean && limits_[index] == kNoLimit) return true;
-  // An unreadable segment behind a clean end has the records that are missing: it is what to name.
+  // If a clean end is followed by an unreadable segment, the missing records are in that segment,
+  // so report that one instead.
   if (clean && index + 1 < survey_.segments.size() &&
       survey_.segments[index + 1].state == State::kBad) {
     return true;
   }
-  // Under process a power cut may take any of what was written since the boot, whole blocks too.
+  // With Durability::kProcess, power loss can destroy any data written since boot, including whole
+  // blocks.
   const bool may_cut =
       !damaged && (torn || !last) && (last || may_be_lost(index, segment.identity));
   if (!may_cut) {
@@ -366,7 +375,7 @@ bool Recovery::segment_ended(std::size_t index, Seq reached, bool torn, bool dam
 
 tl::expected<bool, JournalError> Recovery::take(const FoundSegment& segment, const Frame& frame,
                                                 std::uint64_t at) {
-  if (frame.seq < expected_) return true;  // in the checkpoint
+  if (frame.seq < expected_) return true;  // Covered by the checkpoint.
   if (frame.seq >= stop_before_) {
     set_damage(segment.path, at, "the record does not fit the state");
     return false;

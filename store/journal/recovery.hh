@@ -1,5 +1,5 @@
-// Rebuilds the tree and the state beside it from checkpoint and segments, and judges how the log
-// ends (docs/journal.md, "Recovery"). Changes no file.
+// Rebuilds the tree and the system state from a checkpoint and the segments, and determines where
+// the valid log ends (see "Recovery" in docs/journal.md). Does not modify any file.
 #pragma once
 
 #include <functional>
@@ -17,35 +17,38 @@ namespace vxs::store {
 
 class Recovery {
  public:
+  /// All arguments must outlive this object. run() stores its results in `tree` and `report`.
   Recovery(Env& env, const JournalOptions& options, PermTable& perms, Tree& tree,
            RecoveryReport& report, const ReplayHook& replay);
 
-  /// kIo and kUnsupportedVersion, and an end of everything: nothing can be said about the state.
-  /// Damage is no error here: see damage().
+  /// Runs the recovery. After an error (kIo or kUnsupportedVersion), the recovered state must not
+  /// be used. Damage is not an error here; see damage().
   [[nodiscard]] tl::expected<void, JournalError> run();
 
-  /// Set: `tree` is the state up to last_seq(), and safe records after it cannot be read.
+  /// Set if durable records after last_seq() cannot be read. The tree then holds the state at
+  /// last_seq().
   [[nodiscard]] const std::optional<JournalError>& damage() const noexcept { return damage_; }
   [[nodiscard]] Seq last_seq() const noexcept { return last_seq_; }
   [[nodiscard]] Seq checkpoint_seq() const noexcept { return report_.checkpoint_seq; }
-  /// The one before checkpoint_seq(), not looked into; 0: none.
+  /// Returns the checkpoint before checkpoint_seq(), or 0. Its file has not been verified.
   [[nodiscard]] Seq previous_checkpoint() const noexcept;
-  /// Checkpoints newer than checkpoint_seq() that could not be read.
+  /// Returns the checkpoints newer than checkpoint_seq() that could not be read.
   [[nodiscard]] const std::set<Seq>& bad_checkpoints() const noexcept { return bad_checkpoints_; }
   [[nodiscard]] std::uint64_t bytes_since_checkpoint() const noexcept { return replayed_bytes_; }
-  /// The state begins anew: what was found is history only.
+  /// Returns true if the state is reset to empty, and the records found are kept only for the
+  /// history.
   [[nodiscard]] bool begins_empty() const noexcept { return begins_empty_; }
   [[nodiscard]] const Survey& survey() const noexcept { return survey_; }
-  /// The newest records' frames, which the disk may not have though they could be read: a batch is
-  /// written when the one before it is safe, so nothing says it of the last one. Empty: none, or a
-  /// checkpoint has them.
+  /// Returns the frames of the last batch. They were readable but may exist only in the page cache:
+  /// a batch is known to be durable only once another batch follows it. Empty if there is no such
+  /// batch or a checkpoint covers it.
   [[nodiscard]] const std::string& last_batch() const noexcept { return last_batch_; }
 
-  /// What is to become of each segment of survey().segments.
+  /// What to do with a segment. plans() has one element for each of journal_scan().segments.
   struct Verdict {
-    Seq last_seq = 0;        ///< last record that counts; below the first: none
-    std::uint64_t keep = 0;  ///< bytes worth keeping; the file may be cut here
-    bool remove = false;     ///< unused, or beyond a cut
+    Seq last_seq = 0;        ///< Last valid record. Less than first_seq if there is none.
+    std::uint64_t keep = 0;  ///< The file may be truncated to this size.
+    bool remove = false;     ///< The segment is unused, or follows the point of truncation.
   };
   [[nodiscard]] const std::vector<Verdict>& verdicts() const noexcept { return verdicts_; }
 
@@ -58,7 +61,7 @@ class Recovery {
   [[nodiscard]] tl::expected<void, JournalError> load_newest_checkpoint();
   [[nodiscard]] tl::expected<void, JournalError> replay();
   [[nodiscard]] IoResult<std::string> read_segment(const FoundSegment& segment) const;
-  /// False: the log ends in this segment.
+  /// Returns false if the valid log ends in this segment.
   [[nodiscard]] tl::expected<bool, JournalError> replay_segment(std::size_t index);
   [[nodiscard]] tl::expected<bool, JournalError> take(const FoundSegment& segment,
                                                       const Frame& frame, std::uint64_t at);
@@ -87,17 +90,18 @@ class Recovery {
   const ReplayHook& hook_;
   RecordDecoder decoder_;
   Survey survey_;
-  std::vector<Seq> limits_;  ///< per segment: records above are abandoned
+  std::vector<Seq> limits_;  ///< For each segment, the record after which all others are abandoned.
   std::vector<Verdict> verdicts_;
-  std::size_t base_ = 0;  ///< first segment of the state's life
-  Seq base_first_ = 1;    ///< first Seq of that life
+  std::size_t base_ = 0;  ///< Index of the segment that starts at the last state reset.
+  Seq base_first_ = 1;    ///< First sequence number after that reset.
   Seq expected_ = 1;
   Seq last_seq_ = 0;
   std::set<Seq> bad_checkpoints_;
-  Seq stop_before_ = kNoLimit;  ///< a record that cannot be applied: replay ends before it
-  Seq seen_ = 0;                ///< highest Seq that the hook was told of
+  Seq stop_before_ = kNoLimit;  ///< Replay stops before this record, which cannot be applied.
+  /// Highest record applied so far. Prevents a second replay from calling the hook again.
+  Seq seen_ = 0;
   bool begins_empty_ = false;
-  std::string rings_;  ///< of the checkpoint that was loaded
+  std::string rings_;  ///< CheckpointMeta::rings of the loaded checkpoint.
   std::string last_batch_;
   std::uint64_t replayed_bytes_ = 0;
   std::optional<JournalError> damage_;

@@ -1,4 +1,4 @@
-// What recovery reports of the records that it replays.
+// The parts of Recovery that fill in the RecoveryReport from replayed records.
 #include <algorithm>
 
 #include "store/journal/recovery.hh"
@@ -54,7 +54,8 @@ void Recovery::note_carried_out(const Record& record) {
   if (done.ordinal >= newest.ordinal) newest = done;
 }
 
-/// The domain that a state record is about is introduced.
+/// Returns true if `record` is a DomainIntroduced or DomainGone for a domain that is currently
+/// introduced.
 bool Recovery::had_ring(const Record& record) const {
   const auto* state = std::get_if<StateRecord>(&record);
   if (state == nullptr) return false;

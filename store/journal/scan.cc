@@ -6,7 +6,7 @@
 namespace vxs::store {
 namespace {
 
-/// Whether `rest`, the end of a file, is the beginning of a longer frame.
+/// Returns true if `tail`, the last part of a file, is shorter than the frame that it starts.
 bool is_cut_frame(std::string_view rest) noexcept {
   return rest.size() < kFrameHeaderBytes || rest.size() < framed_bytes(rest.data());
 }
@@ -21,7 +21,7 @@ SegmentScan::SegmentScan(std::string_view file, const SegmentIdentity& identity,
       seed_(identity.seed()),
       expected_(first_seq) {
   end_ = identity.kind == SegmentKind::kMapped ? decode_published(file) : file.size();
-  if (end_ == 0) end_ = kSegmentHeaderBytes;  // mapped, nothing published
+  if (end_ == 0) end_ = kSegmentHeaderBytes;  // A mapped segment with nothing published.
 }
 
 SegmentScan::Step SegmentScan::stop(Step step, std::string reason) {
@@ -40,8 +40,9 @@ SegmentScan::Step SegmentScan::next_mapped() {
   std::optional<Frame> frame;
   if (offset_ < readable) frame = parse_frame(file_.substr(offset_, readable - offset_), seed_);
   if (!frame || (expected_ != 0 && frame->seq != expected_)) {
-    // Frames are complete before their length is published, and memory outlives the daemon. What a
-    // quorum has is there after any boot, but a copy of it may end within a record.
+    // Frames are complete before their length is published, and the mapped data survives a daemon
+    // crash. Data replicated to a quorum also survives a reboot, but a restored copy may end in the
+    // middle of a record.
     const bool is_kept = identity_.durability == Durability::kQuorum
                              ? !is_cut_frame(file_.substr(std::min(offset_, readable)))
                              : same_boot_;
@@ -102,8 +103,8 @@ SegmentScan::Step SegmentScan::judge_written() {
     return stop(Step::kTorn, "a record of an earlier boot is damaged");
   }
   const Seq durable = std::max(durable_up_to_, durable_after(file_, offset_, seed_));
-  // With expected_ == 0 no record of this segment could be read: any later batch that knows a safe
-  // record of this segment proves one lost.
+  // If expected_ is 0, no record of this segment was readable, so any later batch that reports a
+  // durable record proves that data was lost.
   if (durable != 0 && (expected_ == 0 || expected_ <= durable)) {
     return stop(Step::kDamaged,
                 "a record is damaged, and Seq " + std::to_string(durable) + " was safe");

@@ -1,5 +1,5 @@
-// Reads one segment's bytes record by record and says how its end looks:
-// clean, torn, or damaged (docs/journal.md, "How a segment ends").
+// Reads a segment record by record, and classifies its end as clean, torn or damaged (see "How a
+// segment ends" in docs/journal.md).
 #pragma once
 
 #include <cstdint>
@@ -12,28 +12,30 @@ namespace vxs::store {
 
 class SegmentScan {
  public:
-  /// `file` is the whole segment file and outlives the scan. `same_boot`: it was written since the
-  /// machine booted, so what was published or written is what is there. `first_seq`: what the
-  /// first record must be, 0 if the opening does not tell.
+  /// `file` is the contents of the segment file. It and `identity` must outlive the scan.
+  /// `same_boot` is true if the segment was written during the current boot, in which case no
+  /// published or written data can have been lost. `first_seq` is the expected sequence number of
+  /// the first record, or 0 if unknown.
   SegmentScan(std::string_view file, const SegmentIdentity& identity, Seq first_seq,
               bool same_boot);
 
   enum class Step : std::uint8_t {
-    kRecord,   ///< frame() is the next record
-    kEnd,      ///< a clean end
-    kTorn,     ///< the rest was never safe: may be cut
-    kDamaged,  ///< the rest, or a part of it, was safe and cannot be read
+    kRecord,   ///< frame() returns the next record.
+    kEnd,      ///< The segment ends cleanly.
+    kTorn,     ///< The remaining data was never durable and may be truncated.
+    kDamaged,  ///< At least part of the remaining data was durable and cannot be read.
   };
   [[nodiscard]] Step next();
 
   [[nodiscard]] const Frame& frame() const noexcept { return frame_; }
-  /// After kRecord of a written segment: the frames of its batch, up to and with frame().
+  /// Returns the frames of the current batch, up to and including frame(). Valid after kRecord, for
+  /// SegmentKind::kWritten only.
   [[nodiscard]] std::string_view batch_so_far() const noexcept;
-  /// Where the next frame or batch begins, or where reading stopped.
+  /// Returns the offset of the next frame or batch, or the offset at which reading stopped.
   [[nodiscard]] std::uint64_t offset() const noexcept { return offset_; }
-  /// First byte after all that may hold data.
+  /// Returns the end of the region that may contain data.
   [[nodiscard]] std::uint64_t data_end() const noexcept { return end_; }
-  /// After kTorn and kDamaged: what is wrong, a phrase.
+  /// After kTorn or kDamaged, returns a description of the problem for use in messages.
   [[nodiscard]] const std::string& reason() const noexcept { return reason_; }
 
  private:
@@ -49,17 +51,17 @@ class SegmentScan {
   std::uint32_t seed_;
   std::uint64_t offset_ = kSegmentHeaderBytes;
   std::uint64_t end_ = 0;
-  Seq expected_;           ///< 0: the first record may have any Seq
-  Seq durable_up_to_ = 0;  ///< highest seen in a batch header
+  Seq expected_;           ///< Next sequence number, or 0 to accept any.
+  Seq durable_up_to_ = 0;  ///< Highest value seen in a batch header.
   std::uint64_t batch_at_ = 0;
   BatchHeader batch_;
-  std::uint32_t batch_left_ = 0;  ///< records of the batch not read yet
+  std::uint32_t batch_left_ = 0;  ///< Unread records in the current batch.
   Frame frame_;
   std::string reason_;
 };
 
-/// Highest durable_up_to of any intact batch header of this segment at or after `offset`; 0 if
-/// none.
+/// Returns the highest durable_up_to among the intact batch headers at or after `offset`, or 0 if
+/// there are no such headers.
 [[nodiscard]] Seq durable_after(std::string_view file, std::uint64_t offset, std::uint32_t seed);
 
 }  // namespace vxs::store

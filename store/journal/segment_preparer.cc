@@ -16,7 +16,7 @@ SegmentPreparer::~SegmentPreparer() {
 void SegmentPreparer::make() noexcept {
   try {
     result_ = store_.create();
-  } catch (const std::exception&) {  // bad_alloc
+  } catch (const std::exception&) {  // std::bad_alloc
     result_ = tl::unexpected(IoError{ENOMEM, {}});
   }
   done_.store(true, std::memory_order_release);
@@ -29,7 +29,7 @@ void SegmentPreparer::start() {
   try {
     thread_ = std::thread([this] { make(); });
   } catch (const std::system_error&) {
-    make();  // no thread to be had: then here
+    make();  // Cannot start a thread, so do the work synchronously.
   }
 }
 

@@ -1,5 +1,5 @@
-// Makes the next segment on a thread of its own: reserving and mapping 16 MiB takes
-// about 10 ms, which no request should wait for.
+// Creates the next segment on a background thread. Allocating and mapping 16 MiB takes about 10 ms,
+// which is too long to block a request.
 #pragma once
 
 #include <atomic>
@@ -10,22 +10,22 @@
 
 namespace vxs::store {
 
-/// Used by one thread, the journal's.
+/// Not thread-safe: only the journal's thread may call its methods.
 class SegmentPreparer {
  public:
   explicit SegmentPreparer(SegmentStore& store) : store_(store) {}
-  /// Waits, and discards what was not taken.
+  /// Waits for the thread, and discards the segment if take() was not called.
   ~SegmentPreparer();
   SegmentPreparer(const SegmentPreparer&) = delete;
   SegmentPreparer& operator=(const SegmentPreparer&) = delete;
 
-  /// REQUIRES: not started().
+  /// Starts creating a segment. REQUIRES: !started().
   void start();
-  /// Between start() and take().
+  /// Returns true between start() and take().
   [[nodiscard]] bool started() const noexcept { return started_; }
-  /// take() would not wait.
+  /// Returns true if take() would not block.
   [[nodiscard]] bool done() const noexcept { return done_.load(std::memory_order_acquire); }
-  /// The segment, or why there is none. REQUIRES: started().
+  /// Waits for the thread and returns the segment or the error. REQUIRES: started().
   [[nodiscard]] IoResult<std::shared_ptr<Segment>> take();
 
  private:

@@ -18,8 +18,8 @@ std::uint64_t segment_size_for(std::uint64_t usual, std::size_t frame_bytes) noe
   return (size + kPage - 1) & ~(kPage - 1);
 }
 
-/// A closed one. That the state began empty is said until `covered` is beyond it, though no record
-/// may have followed.
+/// Returns true if a closed segment is no longer needed. A segment that marks a state reset is kept
+/// until `covered` reaches its first sequence number, even if it contains no records.
 bool is_covered(const Segment& segment, Seq covered) noexcept {
   const Seq first = segment.opening.first_seq;
   if (segment.opening.begins_empty) return std::max(segment.last_seq, first) <= covered;
@@ -101,7 +101,7 @@ IoResult<std::shared_ptr<Segment>> SegmentStore::make(std::uint64_t number, std:
   }
   if (auto made = make_written(*segment, identity); !made) {
     segment->file.reset();
-    (void)env_.remove_file(segment->path);  // it may not be there; nothing more can be done
+    (void)env_.remove_file(segment->path);  // Best effort; the file may not exist.
     return tl::unexpected(made.error());
   }
   return segment;
@@ -114,7 +114,8 @@ IoResult<void> SegmentStore::make_written(Segment& segment, const std::string& i
   if (auto done = segment.file->preallocate(segment.bytes); !done) return done;
   if (auto done = segment.file->write_at(0, identity); !done) return done;
   if (options_.durability != Durability::kDisk) return {};
-  // Before the first record, so that a header that cannot be read is damage and never a torn end.
+  // Sync before the first record is written, so that an unreadable header always indicates damage
+  // and never a torn write.
   if (auto done = segment.file->sync(); !done) return done;
   return env_.sync_directory(options_.directory);
 }
@@ -160,7 +161,8 @@ void SegmentStore::cut(Segment& segment, std::uint64_t bytes) {
 
 void SegmentStore::discard(std::shared_ptr<Segment> segment) {
   if (!segment) return;
-  if (!segment->path.empty()) (void)env_.remove_file(segment->path);  // recovery removes it else
+  // If this fails, the next recovery removes the file.
+  if (!segment->path.empty()) (void)env_.remove_file(segment->path);
   forget_bytes(segment->bytes);
 }
 
@@ -195,7 +197,8 @@ void SegmentStore::remove_covered(Seq covered) {
   }
   for (std::size_t i = 0; i < gone.size(); ++i) {
     if (!remove(*gone[i])) {
-      // Oldest first, or the log would have a hole: the rest stays for the next time.
+      // Segments must be removed oldest first, or the log would have a gap. Keep the rest for the
+      // next call.
       const std::scoped_lock lock(mutex_);
       segments_.insert(segments_.begin(), gone.begin() + static_cast<std::ptrdiff_t>(i),
                        gone.end());
@@ -206,14 +209,14 @@ void SegmentStore::remove_covered(Seq covered) {
   free_later(std::move(gone));
 }
 
-// Unmapping 16 MiB gives 4096 pages back one by one, about 4 ms: not on the event loop.
+// Unmapping 16 MiB frees 4096 pages one by one and takes about 4 ms, so keep it off the event loop.
 void SegmentStore::free_later(std::vector<std::shared_ptr<Segment>> gone) {
   if (gone.empty() || kind_ != SegmentKind::kMapped) return;
   if (freeing_.joinable()) freeing_.join();
   try {
     freeing_ = std::thread([dead = std::move(gone)]() mutable { dead.clear(); });
   } catch (const std::system_error&) {
-    return;  // no thread to be had: they went here
+    return;  // Cannot start a thread; the segments were unmapped synchronously.
   }
 }
 

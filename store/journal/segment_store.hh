@@ -1,5 +1,5 @@
-// The segments of one journal: makes, numbers, counts and removes their files, and
-// knows which holds which Seq. Shared by the writer and the readers of one process.
+// Manages the segments of a journal: creates, numbers and removes their files, enforces the size
+// budget, and maps sequence numbers to segments. Shared by the writer and the readers in a process.
 #pragma once
 
 #include <atomic>
@@ -15,19 +15,20 @@
 
 namespace vxs::store {
 
-/// One segment. Any thread may read the members that do not change after creation.
+/// A journal segment. The members that are constant after creation may be read from any thread.
 struct Segment {
   SegmentIdentity identity;
   std::uint32_t seed = 0;
-  std::string path;                     ///< empty: anonymous memory
-  std::unique_ptr<EnvMapping> mapping;  ///< kMapped, made by this process
-  std::unique_ptr<EnvFile> file;        ///< kWritten, made by this process; the writer's alone
+  std::string path;                     ///< Empty for anonymous memory.
+  std::unique_ptr<EnvMapping> mapping;  ///< Set for a kMapped segment created by this process.
+  /// Set for a kWritten segment created by this process. Used only by the writer.
+  std::unique_ptr<EnvFile> file;
 
-  // The rest is guarded by the SegmentStore's mutex.
+  // The remaining members are guarded by the SegmentStore's mutex.
   SegmentOpening opening;
-  bool open = false;        ///< the writer appends here: its last Seq is not known yet
-  Seq last_seq = 0;         ///< of a closed one; below opening.first_seq: no record
-  std::uint64_t bytes = 0;  ///< charged to the budget
+  bool open = false;        ///< Still being appended to, so last_seq is not known yet.
+  Seq last_seq = 0;         ///< Valid once closed. Less than opening.first_seq if empty.
+  std::uint64_t bytes = 0;  ///< Size charged to the budget.
 };
 
 class SegmentStore {
@@ -35,64 +36,69 @@ class SegmentStore {
   ~SegmentStore();
   SegmentStore(const SegmentStore&) = delete;
   SegmentStore& operator=(const SegmentStore&) = delete;
-  /// `incarnation` and `first_number` go into the segments made here.
+  /// New segments record `incarnation` and are numbered from `first_number`.
   SegmentStore(Env& env, const JournalOptions& options, SegmentKind kind, std::uint64_t incarnation,
                std::uint64_t first_number);
 
-  /// A new, zeroed, preallocated segment with its identity written, of options.segment_bytes or
-  /// more where `frame_bytes` needs it; of `at_most` if that is less. Any thread. Errors: ENOSPC
-  /// beyond the budget, and what the Env says; then no file is left behind.
+  /// Creates a zeroed, preallocated segment and writes its identity block. Its size is the smaller
+  /// of options.segment_bytes and `max_bytes`, increased if necessary to hold a frame of
+  /// `frame_bytes`. Thread-safe. Returns ENOSPC if the budget would be exceeded, or an error from
+  /// the Env. Leaves no file behind on error.
   [[nodiscard]] IoResult<std::shared_ptr<Segment>> create(std::size_t frame_bytes = 0,
                                                           std::uint64_t at_most = ~std::uint64_t{
                                                               0});
-  /// True if a record of that frame size could never be taken, whatever is freed.
+  /// Returns true if a frame of this size would exceed the budget even in an empty journal.
   [[nodiscard]] bool exceeds_budget(std::size_t frame_bytes) const noexcept;
-  /// True if with one more segment for such a frame more than half of the budget is used: too much
-  /// to keep what only a damaged checkpoint would need.
+  /// Returns true if another segment for a frame of this size would bring usage above half of the
+  /// budget. At that point, segments are no longer kept just as a fallback for a corrupt
+  /// checkpoint.
   [[nodiscard]] bool is_pressed(std::size_t frame_bytes = 0) const noexcept;
 
-  /// Closes the open segment at opening.continues_from and makes `segment` the open one, writing
-  /// its opening block; not synced. On error nothing changes.
+  /// Writes the opening block of `segment` without syncing it, closes the currently open segment at
+  /// opening.continues_from, and makes `segment` the open one. On error, the store is unchanged.
   [[nodiscard]] IoResult<void> activate(const std::shared_ptr<Segment>& segment,
                                         const SegmentOpening& opening);
-  /// Makes the names of the segments durable.
+  /// Syncs the journal directory, making the segments' directory entries durable.
   [[nodiscard]] IoResult<void> sync_names();
-  /// Says that the open segment ends at `last_seq`, and leaves none open.
+  /// Closes the open segment at `last_seq` without opening another.
   void close_open(Seq last_seq);
-  /// Gives back what a closed, written segment has beyond its first `bytes`, where that can be
-  /// done.
+  /// Truncates a closed kWritten segment to `bytes` and returns the space to the budget. Best
+  /// effort.
   void cut(Segment& segment, std::uint64_t bytes);
-  /// Removes a segment that was never activated.
+  /// Removes a segment that was never activated. Accepts null.
   void discard(std::shared_ptr<Segment> segment);
-  /// Removes one that was activated or discarded and whose records do not count. False: its file
-  /// is still there.
+  /// Removes an activated or discarded segment that holds no valid records. Returns false if its
+  /// file could not be removed.
   [[nodiscard]] bool take_back(const std::shared_ptr<Segment>& segment);
-  /// Takes in a segment found by recovery, closed, in order.
+  /// Adds a closed segment found by recovery. Segments must be added in log order.
   void adopt(std::shared_ptr<Segment> segment);
-  /// Removes the segments with no record above `covered`. The writer's thread only.
+  /// Removes the segments that have no record after `covered`. Writer thread only.
   void remove_covered(Seq covered);
-  /// Removes closed segments without any record, once a later one says where the log stands.
+  /// Removes closed segments that contain no records. Call it only after a later segment has
+  /// recorded the position of the log.
   void remove_empty();
 
-  /// The open segment's file has its name yet, as far as it has one.
+  /// Returns false if the open segment is backed by a file that has been deleted.
   [[nodiscard]] bool is_in_place() const;
 
   struct Found {
     std::shared_ptr<Segment> segment;
-    Seq last_seq = 0;  ///< meaningless while the segment is open
+    Seq last_seq = 0;  ///< Undefined while the segment is open.
     bool open = false;
   };
-  /// The segment with the record `seq` (or where it will be), nothing if there is none.
+  /// Finds the segment that holds or will hold record `seq`. The result's `segment` is null if
+  /// there is no such segment.
   [[nodiscard]] Found find(Seq seq) const;
-  /// The first Seq from `from` on with which the state began empty; 0: none.
+  /// Returns the first sequence number at or after `from` at which the state was reset to empty, or
+  /// 0.
   [[nodiscard]] Seq next_beginning(Seq from) const;
 
   [[nodiscard]] std::uint64_t bytes() const noexcept {
     return bytes_.load(std::memory_order_relaxed);
   }
-  /// Journal::raise_budget(). Any thread.
+  /// Implements Journal::raise_budget(). Thread-safe.
   void raise_budget(std::uint64_t bytes) noexcept;
-  /// Everything up to here is safe under the policy. Raised by the writer, read by all.
+  /// All records up to this one are durable. Advanced by the writer; may be read from any thread.
   std::atomic<Seq> safe_seq{0};
 
  private:
@@ -106,15 +112,15 @@ class SegmentStore {
   }
 
   Env& env_;
-  const JournalOptions options_;  ///< but for budget_bytes, which is the first budget_
+  const JournalOptions options_;  ///< options_.budget_bytes is only the initial value of budget_.
   std::atomic<std::uint64_t> budget_;
   const SegmentKind kind_;
   const std::uint64_t incarnation_;
   mutable std::mutex mutex_;
   std::uint64_t next_number_;
-  std::vector<std::shared_ptr<Segment>> segments_;  ///< activated ones, oldest first
+  std::vector<std::shared_ptr<Segment>> segments_;  ///< Activated segments, oldest first.
   std::atomic<std::uint64_t> bytes_{0};
-  std::thread freeing_;  ///< of remove_covered()'s caller
+  std::thread freeing_;  ///< Started by remove_covered() to unmap segments.
 };
 
 }  // namespace vxs::store

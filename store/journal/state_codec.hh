@@ -1,5 +1,5 @@
-// The payloads of state records (record.proto, types 10 to 49). Steps of RecordEncoder and
-// RecordDecoder, in files of their own.
+// Encodes and decodes the payloads of state records (types 10 to 49 in record.proto). These
+// functions are helpers of RecordEncoder and RecordDecoder.
 #pragma once
 
 #include <cstddef>
@@ -10,23 +10,25 @@
 
 namespace vxs::store {
 
-/// Fields that every state message has.
+/// Field numbers common to all state messages. They identify the request that the record completes.
 inline constexpr unsigned kByConnection = 12;
 inline constexpr unsigned kByOrdinal = 13;
 
 [[nodiscard]] RecordType type_of_change(const StateChange& change) noexcept;
 
-/// As RecordEncoder::measure(): false for a record that could not be read back.
+/// Sets `size` to the payload size. Like RecordEncoder::measure(), returns false if the record
+/// could not be decoded again.
 [[nodiscard]] bool measure_state(const StateRecord& record, std::size_t& size) noexcept;
-/// Writes exactly the measured bytes.
+/// Writes exactly the number of bytes that measure_state() computed.
 void write_state(const StateRecord& record, char* out) noexcept;
 
 enum class StateDecoding : std::uint8_t { kGood, kUnknownType, kMalformed };
-/// Sets all of `out` but its Seq; its views point into `payload`.
+/// Sets every member of `out` except its sequence number. The views in `out` point into `payload`.
 [[nodiscard]] StateDecoding decode_state(RecordType type, std::string_view payload,
                                          StateRecord& out) noexcept;
 
-/// Writer and reader both check a watch's path: it begins as a path or special name, without NUL.
+/// Returns true if `path` starts with '/' or '@' and contains no NUL. Both the encoder and the
+/// decoder check this for the path of a watch.
 [[nodiscard]] inline bool is_watch_path(std::string_view path) noexcept {
   return !path.empty() && (path.front() == '/' || path.front() == '@') &&
          path.find('\0') == std::string_view::npos;

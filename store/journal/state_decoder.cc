@@ -16,8 +16,8 @@ bool take(const FieldReader& in, Number& out) noexcept {
   return true;
 }
 
-// take_number() and take_bytes() put one field where it belongs: false for a value that cannot be.
-// Fields they do not know are of a newer version and stepped over.
+// decode_number() and decode_bytes() store one field in `change`, and return false if its value is
+// invalid. Unknown fields come from a newer version and are skipped.
 
 bool take_number(WatchAdded& change, const FieldReader& in) noexcept {
   switch (in.field()) {
@@ -178,7 +178,7 @@ StateDecoding decode_state(RecordType type, std::string_view payload, StateRecor
     case RecordType::kDomainShutdown:
       return decode_change<DomainShutdown>(payload, out);
     case RecordType::kDomainTarget:
-      // A zero is not written: the default of the struct is another one.
+      // Zero values are not encoded, so start from 0 instead of the struct's default target.
       return decode_change<DomainTarget>(payload, out, {.domid = 0, .target = 0});
     case RecordType::kDomainFeatures:
       return decode_change<DomainFeatures>(payload, out);

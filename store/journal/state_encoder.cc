@@ -6,7 +6,7 @@
 namespace vxs::store {
 namespace {
 
-/// Adds up what Writer writes.
+/// Computes the number of bytes that Writer would write.
 class Sizer {
  public:
   void number(unsigned, std::uint64_t value) noexcept { size_ += wire::number_size(value); }
@@ -24,7 +24,7 @@ class Writer {
   void number(unsigned field, std::uint64_t value) noexcept {
     out_ = wire::put_number(out_, field, value);
   }
-  /// Of an optional field: 0 is written too.
+  /// Writes an optional field, which is encoded even if its value is 0.
   void present(unsigned field, std::uint64_t value) noexcept {
     *out_++ = wire::tag(field, wire::kVarint);
     out_ = wire::put_varint(out_, value);
@@ -37,7 +37,8 @@ class Writer {
   char* out_;
 };
 
-// The fields of each change, in the order of their numbers; `to` is a Sizer or a Writer.
+// Each overload emits the fields of one change in field number order. `sink` is a Sizer or a
+// Writer.
 
 template <typename Sink>
 void fields(const WatchAdded& change, Sink& to) noexcept {

@@ -12,7 +12,7 @@ namespace {
 
 using State = FoundSegment::State;
 
-// Whether anything but zeros stands behind the header page.
+// Returns true if the file has any non-zero byte after the header page.
 IoResult<bool> has_data(Env& env, const FoundSegment& segment) {
   auto file = read_what_is_left(env, segment.path);
   if (!file) return tl::unexpected(file.error());
@@ -20,14 +20,16 @@ IoResult<bool> has_data(Env& env, const FoundSegment& segment) {
   return all.size() > kSegmentHeaderBytes && !all_zero(all.substr(kSegmentHeaderBytes));
 }
 
-// With policy disk nothing counts in a segment before its opening is synced, and a second batch is
-// written only then.
+// Returns true if a segment without an opening block may have been in use. With Durability::kDisk,
+// no record in a segment is valid until the opening block is synced, and a second batch is written
+// only after that.
 bool was_begun(std::string_view file, const SegmentIdentity& identity) {
   return identity.kind == SegmentKind::kMapped || identity.durability != Durability::kDisk ||
          durable_after(file, kSegmentHeaderBytes + kBatchHeaderBytes, identity.seed()) != 0;
 }
 
-// The opening of a segment whose block B cannot be read, from its first record.
+// Reconstructs an unreadable opening block from the segment's first record. `absent` is true if the
+// block is all zeros.
 IoResult<void> infer_opening(Env& env, FoundSegment& segment, bool absent) {
   auto file = read_what_is_left(env, segment.path);
   if (!file) return tl::unexpected(file.error());
@@ -99,7 +101,7 @@ IoResult<Survey> survey_directory(Env& env, const std::string& directory) {
       segment.path = directory + "/" + name;
       segment.number = *number;
       if (auto read = read_header(env, segment); !read) {
-        if (read.error().code == ENOENT) continue;  // removed by a running daemon meanwhile
+        if (read.error().code == ENOENT) continue;  // A running daemon has just removed it.
         return tl::unexpected(read.error());
       }
       survey.segments.push_back(std::move(segment));

@@ -1,4 +1,5 @@
-// What lies in a journal directory, from the headers alone. Read-only.
+// Lists the segments and checkpoints in a journal directory and reads the segment headers. Does not
+// modify any file.
 #pragma once
 
 #include <cstdint>
@@ -12,27 +13,28 @@ namespace vxs::store {
 
 struct FoundSegment {
   std::string path;
-  std::uint64_t number = 0;  ///< from the name
+  std::uint64_t number = 0;  ///< Parsed from the file name.
   std::uint64_t file_bytes = 0;
-  std::uint64_t published = 0;  ///< kMapped
+  std::uint64_t published = 0;  ///< Published length; kMapped only.
   enum class State : std::uint8_t {
-    kActive,  ///< holds, or may hold, records
-    kUnused,  ///< prepared ahead and never begun
-    kBad,     ///< holds something, but its header cannot be read
+    kActive,  ///< Contains, or may contain, records.
+    kUnused,  ///< Prepared in advance but never activated.
+    kBad,     ///< Contains data, but the header is unreadable.
     kUnsupportedVersion,
   } state = State::kActive;
-  SegmentIdentity identity;  ///< kActive
-  SegmentOpening opening;    ///< kActive; inferred from the first record where the block is bad
+  SegmentIdentity identity;  ///< Valid for kActive.
+  /// Valid for kActive. Inferred from the first record if the opening block is corrupt.
+  SegmentOpening opening;
   bool opening_inferred = false;
 };
 
 struct Survey {
-  std::vector<FoundSegment> segments;  ///< by number, ascending
-  std::vector<Seq> checkpoints;        ///< ascending
-  std::vector<std::string> leftovers;  ///< paths of temporary files nobody finished
+  std::vector<FoundSegment> segments;  ///< Sorted by number, ascending.
+  std::vector<Seq> checkpoints;        ///< Sorted in ascending order.
+  std::vector<std::string> leftovers;  ///< Paths of unfinished temporary checkpoint files.
 };
 
-/// Lists a directory; one that does not exist is empty.
+/// Scans a journal directory. A directory that does not exist is treated as empty.
 [[nodiscard]] IoResult<Survey> survey_directory(Env& env, const std::string& directory);
 
 }  // namespace vxs::store

@@ -29,7 +29,7 @@ bool take(EntryReader& in, Number& out) noexcept {
   return true;
 }
 
-/// 0 is nothing, else 1 + the number.
+/// Encodes nullopt as 0, and a value as value + 1.
 template <typename Number>
 void append_optional(std::string& out, const std::optional<Number>& value) {
   append_varint(out, value ? std::uint64_t{*value} + 1 : 0);

@@ -1,4 +1,5 @@
-// SystemState as entries of a checkpoint's sections 10 to 13 (docs/journal.md), and back.
+// Converts between SystemState and the entries of checkpoint sections 10 to 13 (see
+// docs/journal.md).
 #pragma once
 
 #include <functional>
@@ -11,15 +12,15 @@ namespace vxs::store {
 
 using EntrySink = std::function<void(Section section, std::string_view entry)>;
 
-/// Gives out every entry, section by section; a connection comes before its watches, a domain
-/// before its quotas. An empty state has none.
+/// Passes every entry to `sink`, section by section. A connection precedes its watches, and a
+/// domain precedes its quotas. An empty state produces no entries.
 void write_system_entries(const SystemState& state, const EntrySink& sink);
 
-/// Collects the blocks of one file.
+/// Rebuilds a SystemState from the blocks of one checkpoint.
 class SystemLoader {
  public:
   [[nodiscard]] static bool knows(std::uint16_t section) noexcept;
-  /// REQUIRES knows(section). False for contents that no writer writes.
+  /// Returns false if the payload is invalid. REQUIRES: handles(section).
   [[nodiscard]] bool block(std::uint16_t section, std::string_view payload);
   [[nodiscard]] SystemState& state() noexcept { return state_; }
 

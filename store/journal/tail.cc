@@ -11,11 +11,11 @@ namespace vxs::store {
 namespace {
 
 constexpr std::size_t kWindowBytes = std::size_t{256} << 10;
-// Where the writer is just ahead, most of a large window would be room not written yet.
+// Used when the reader is close behind the writer, where a large window would be mostly unwritten.
 constexpr std::size_t kFreshWindowBytes = std::size_t{16} << 10;
 
-/// A moving view of one segment's bytes: the mapping where this process has it, else a window read
-/// from the file.
+/// Provides access to a segment's bytes, through its mapping if this process has one, and otherwise
+/// through a sliding window read from the file.
 class SegmentReader {
  public:
   SegmentReader(Env& env, std::shared_ptr<Segment> segment) : segment_(std::move(segment)) {
@@ -25,15 +25,15 @@ class SegmentReader {
 
   [[nodiscard]] const Segment& segment() const noexcept { return *segment_; }
 
-  /// At least `wanted` bytes from `offset` on where the segment has them. `fresh`: what was read
-  /// before may be outdated.
+  /// Returns the data at `offset`: at least `min_bytes` bytes, if the segment has that many. If
+  /// `refresh` is set, the buffered window may be outdated and is read again.
   [[nodiscard]] std::string_view at(std::uint64_t offset, std::size_t wanted, bool fresh) {
     if (segment_->mapping) return mapped(offset);
     if (!fresh && offset >= window_at_ && offset - window_at_ + wanted <= window_.size()) {
       return std::string_view(window_).substr(static_cast<std::size_t>(offset - window_at_));
     }
     window_at_ = offset;
-    // What says its length may be anything, as long as its checksum was not looked at.
+    // The length comes from a frame whose checksum is not verified yet, so it may be garbage.
     if (wanted > kWindowBytes && !has(offset + wanted)) wanted = 0;
     if (window_.capacity() > 2 * kWindowBytes && wanted <= kWindowBytes) window_ = std::string();
     if (!file_ || !file_->read_at(
@@ -78,7 +78,7 @@ class Tail final : public JournalTail {
       if (std::exchange(begins_, false)) return Next::kBegins;
       const auto frame = find_frame();
       if (!frame) {
-        reader_.reset();  // whoever repairs the file meanwhile is read anew
+        reader_.reset();  // Reopen the file next time, in case it has been repaired.
         return Next::kLost;
       }
       auto record = decoder_.decode(frame->seq, frame->type, frame->payload);
@@ -99,13 +99,13 @@ class Tail final : public JournalTail {
   }
 
  private:
-  /// Makes reader_ the reader of the segment with position_.
+  /// Points reader_ at the segment that contains record position_.
   bool enter_segment(Seq safe) {
     if (reader_ && position_ <= known_last_) return true;
     auto found = store_->find(position_);
     if (!found.segment) return false;
-    // An open segment holds at least what is safe now.
-    // A closed one may end with records that are not yet.
+    // An open segment contains at least the records that are durable now. A closed segment may end
+    // with records that are not durable yet.
     known_last_ = found.open ? position_ : std::min(found.last_seq, safe);
     if (reader_ && &reader_->segment() == found.segment.get()) return true;
     reader_.emplace(env_, std::move(found.segment));
@@ -114,14 +114,14 @@ class Tail final : public JournalTail {
     return true;
   }
 
-  /// Steps over batch headers and earlier records to the frame of position_.
+  /// Skips batch headers and earlier records, and returns the frame of record position_.
   std::optional<Frame> find_frame() {
     bool fresh = false;
     for (;;) {
       const auto frame = frame_at(fresh);
       if (!frame) {
         if (fresh) return std::nullopt;
-        fresh = true;  // the window may be older than the record
+        fresh = true;  // The window may predate the record.
         continue;
       }
       fresh = false;
@@ -135,7 +135,7 @@ class Tail final : public JournalTail {
     const Segment& segment = reader_->segment();
     std::string_view bytes = reader_->at(offset_, kFrameHeaderBytes, fresh);
     if (segment.identity.kind == SegmentKind::kWritten) {
-      // A batch's trailer, then the next one's header, may stand before the frame.
+      // The frame may be preceded by a batch trailer and the next batch header.
       std::uint64_t skip = 0;
       bytes = reader_->at(offset_, kBatchTrailerBytes + kBatchHeaderBytes, fresh);
       if (is_batch_trailer(bytes)) skip = kBatchTrailerBytes;
@@ -144,7 +144,9 @@ class Tail final : public JournalTail {
         offset_ += skip + kBatchHeaderBytes;
         bytes = reader_->at(offset_, kFrameHeaderBytes, false);
       } else if (skip != 0) {
-        return std::nullopt;  // the batch behind it came later; a trailer is no frame
+        // The next batch was written after the window was read. Do not parse the trailer as a
+        // frame.
+        return std::nullopt;
       }
     }
     if (bytes.size() < kFrameHeaderBytes) return std::nullopt;
@@ -159,8 +161,8 @@ class Tail final : public JournalTail {
   RecordDecoder decoder_;
   Seq position_;
   std::optional<SegmentReader> reader_;
-  bool begins_ = false;  ///< the state, at position_; not said yet
-  Seq known_last_ = 0;   ///< reader_'s segment holds position_ if that is not above
+  bool begins_ = false;  ///< The state is reset at position_, and this has not been reported.
+  Seq known_last_ = 0;   ///< reader_'s segment contains the records up to this one.
   std::uint64_t offset_ = 0;
 };
 
@@ -168,7 +170,7 @@ class Tail final : public JournalTail {
 
 std::unique_ptr<JournalTail> open_tail(Env& env, const Journal& journal, PermTable& perms,
                                        Seq from_seq) {
-  // Every journal that open_journal() makes is a JournalCore; another has nothing to follow.
+  // open_journal() always returns a JournalCore. Any other Journal has no segments to read.
   const auto* core = dynamic_cast<const JournalCore*>(&journal);
   return std::make_unique<Tail>(env, core != nullptr ? core->store() : nullptr, perms,
                                 std::max<Seq>(from_seq, 1));

@@ -1,5 +1,5 @@
-// A reader of the journal that follows it while it grows: history and
-// replication. Any one thread; independent of the writer but for the segments' files.
+// Follows the journal as it grows, for the history and replication. A tail may be used on any one
+// thread. It shares only the segments with the writer.
 #pragma once
 
 #include <functional>
@@ -14,21 +14,23 @@ class JournalTail {
  public:
   virtual ~JournalTail() = default;
   enum class Next : std::uint8_t {
-    kRecord,  ///< `visit` was called with one record
-    kBegins,  ///< the state begins empty with the record that comes next; said once
-    kEnd,     ///< nothing safe beyond what was read
-    kLost,    ///< the segment with the next Seq is gone (removed with a gap) or damaged
+    kRecord,  ///< `visit` was called with one record.
+    kBegins,  ///< The state is reset to empty before the next record. Returned once per reset.
+    kEnd,     ///< All durable records have been read.
+    kLost,    ///< The segment with the next record was removed, leaving a gap, or is damaged.
   };
-  /// Reads the next safe record (its permissions interned in the PermTable given to open_tail, its
-  /// views valid during the call).
+  /// Reads the next durable record. Its permissions are interned in the PermTable that was passed
+  /// to open_tail(), and its views are valid only during the call to `visit`.
   [[nodiscard]] virtual Next next(const std::function<void(const Record&)>& visit) = 0;
-  /// The Seq next() would deliver.
+  /// Returns the sequence number of the next record to be read.
   [[nodiscard]] virtual Seq position() const noexcept = 0;
-  /// The first Seq from position() on of which kBegins would be said; 0: none.
+  /// Returns the first sequence number at or after position() for which next() reports kReset, or
+  /// 0.
   [[nodiscard]] virtual Seq next_beginning() const = 0;
 };
 
-/// Follows `journal` from `from_seq`. `perms` belongs to the calling thread.
+/// Returns a tail that reads `journal` starting at `from_seq`. `perms` must belong to the thread
+/// that uses the tail. `env` and `perms` must outlive the tail.
 [[nodiscard]] std::unique_ptr<JournalTail> open_tail(Env& env, const Journal& journal,
                                                      PermTable& perms, Seq from_seq);
 

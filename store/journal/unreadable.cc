@@ -6,7 +6,7 @@
 namespace vxs::store {
 namespace {
 
-constexpr std::uint64_t kReadAtOnce = 4096;  // what the kernel reads at least
+constexpr std::uint64_t kReadAtOnce = 4096;  // The smallest unit that the kernel reads.
 
 }  // namespace
 

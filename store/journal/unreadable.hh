@@ -1,5 +1,5 @@
-// Files of which the disk cannot read a part: what it cannot give back is damage like a flipped
-// bit, and no reason to stop.
+// Reads files that contain unreadable blocks. A media error is treated as data corruption, like a
+// flipped bit, rather than as a fatal I/O error.
 #pragma once
 
 #include <cstdint>
@@ -10,11 +10,12 @@
 
 namespace vxs::store {
 
-/// A read failed since the bytes are lost, not since it could not be tried.
+/// Returns true if a read failed because the data is lost (EIO, EBADMSG or EUCLEAN), as opposed to
+/// an error that prevented the attempt.
 [[nodiscard]] bool is_unreadable(const IoError& error) noexcept;
 
-/// The first `most` bytes of a file. Parts that the disk cannot read are replaced by bytes that no
-/// checksum accepts and that are no zeros.
+/// Reads up to `max_bytes` from the start of a file. Unreadable pages are filled with 0xFF, so that
+/// they fail checksum verification and are not mistaken for unwritten space.
 [[nodiscard]] IoResult<std::string> read_what_is_left(
     Env& env, const std::string& path,
     std::uint64_t most = std::numeric_limits<std::uint64_t>::max());

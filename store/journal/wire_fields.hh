@@ -1,4 +1,5 @@
-// The protobuf wire format by hand: fields measured, put and walked. Shared by the record codecs.
+// Hand-written helpers for sizing, writing and parsing protobuf fields. Used by the record codecs.
+// As in proto3, zero numbers and empty strings are not written.
 #pragma once
 
 #include <bit>
@@ -39,7 +40,7 @@ inline constexpr std::size_t message_size(std::size_t size) noexcept {
   return 1 + varint_size(size) + size;
 }
 
-inline constexpr std::size_t kMostVarint = 10;  // bytes
+inline constexpr std::size_t kMostVarint = 10;
 
 inline char* put_varint(char* out, std::uint64_t value) noexcept {
   while (value >= 0x80) {
@@ -68,13 +69,15 @@ inline char* put_bytes(char* out, unsigned field, std::string_view value) noexce
   return out + value.size();
 }
 
-/// Walks the fields of one protobuf message. Unknown fields are stepped over, as protobuf does.
+/// Iterates over the fields of one protobuf message. As in protobuf, callers can ignore unknown
+/// fields.
 class FieldReader {
  public:
   explicit FieldReader(std::string_view bytes) noexcept
       : at_(bytes.data()), end_(bytes.data() + bytes.size()) {}
 
-  /// Moves to the next field; false at the end or at malformed bytes (then !ok()).
+  /// Advances to the next field. Returns false at the end of the message or on malformed input, in
+  /// which case ok() is false.
   bool next() noexcept {
     if (at_ == end_ || !ok_) return false;
     std::uint64_t tag = 0;

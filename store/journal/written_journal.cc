@@ -29,7 +29,8 @@ IoResult<void> WrittenJournal::append(const Record& record) {
   std::size_t payload = 0;
   std::size_t frame = 0;
   if (auto measured = measure(record, payload, frame); !measured) return measured;
-  // Room is made before the record counts, so that a full disk is an answer to its request.
+  // Reserve space before accepting the record, so that a full disk fails the request that caused
+  // it.
   if (writer_.room() < pending_.size() + frame) {
     if (writer_.has_next()) {
       if (auto handed = hand_over(); !handed) return handed;
@@ -47,7 +48,7 @@ IoResult<void> WrittenJournal::append(const Record& record) {
 }
 
 IoResult<void> WrittenJournal::flush() {
-  // An append() that had to make room may have met the failure.
+  // The write may already have failed in an append() that needed more space.
   return lost_ ? tl::unexpected(failure_) : hand_over();
 }
 
@@ -83,7 +84,7 @@ void WrittenJournal::prepare() {
   if (writer_.prepare()) {
     retry_preparation_below_ = ~std::uint64_t{0};
   } else {
-    retry_preparation_below_ = writer_.room() - writer_.room() / 16;  // again a little later
+    retry_preparation_below_ = writer_.room() - writer_.room() / 16;  // Retry later.
   }
 }
 

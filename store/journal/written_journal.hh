@@ -1,4 +1,5 @@
-// The journal by pwrite: policy process where the directory is no memory file system.
+// Journal that writes with pwrite() and does not sync its records. Used for Durability::kProcess
+// when the directory is not on a memory filesystem.
 #pragma once
 
 #include <memory>
@@ -27,10 +28,10 @@ class WrittenJournal final : public JournalCore {
   [[nodiscard]] IoResult<void> hand_over();
 
   BatchWriter writer_;
-  std::string pending_;  ///< frames appended since the last flush, not sealed
+  std::string pending_;  ///< Frames appended since the last flush, without checksums.
   std::uint64_t retry_preparation_below_ = ~std::uint64_t{0};
-  IoError failure_;    ///< code 0: none
-  bool lost_ = false;  ///< records were, and the journal takes no others
+  IoError failure_;    ///< The code is 0 unless failing().
+  bool lost_ = false;  ///< Records were lost, so no more are accepted.
 };
 
 }  // namespace vxs::store

@@ -110,7 +110,7 @@ class Exporter {
       const std::string& path = watch->path;
       wire::Watch record{.connection = last_id_, .path = path, .token = watch->token};
       if (watch->relative && path.starts_with(base)) record.path.remove_prefix(base.size());
-      // No path has so many components.
+      // No path has kUnlimitedDepth components, so a depth at least that large means unlimited.
       if (watch->depth && *watch->depth < wire::kUnlimitedDepth) {
         if (!is_old() && options_.watch_depths) {
           record.depth = static_cast<std::uint16_t>(*watch->depth);
@@ -128,7 +128,8 @@ class Exporter {
     }
   }
 
-  /// Connections that only the state knows: of sockets whose process is gone.
+  /// Reports as lost the watches of connections that are in the state but are not exported, such as
+  /// sockets whose daemon process has exited.
   void lose_other_watches() {
     for (const auto& [id, session] : system_.connections) {
       if (carried_.contains(id)) continue;
@@ -161,7 +162,8 @@ class Exporter {
   void put_domains() {
     for (const auto& [domid, domain] : system_.domains) {
       const bool has_settings = domain.features.has_value() || !domain.quotas.empty();
-      // xenstored ends itself over a domain that neither a ring nor a node made known (H10).
+      // C xenstored aborts on a domain record unless a ring or a node has declared the domain
+      // (H10).
       if (!named_.contains(domid)) {
         if (has_settings) out_.losses.push_back({.kind = Loss::Kind::kDomain, .domid = domid});
         continue;
@@ -193,8 +195,8 @@ class Exporter {
   wire::StreamWriter writer_;
   std::optional<std::string> failed_;
   std::uint32_t last_id_ = 0;
-  std::set<ConnectionId> carried_;  ///< their watches are in the stream
-  std::set<DomId> named_;           ///< by a ring, or as the owner of a node
+  std::set<ConnectionId> carried_;  ///< Connections whose watches are in the stream.
+  std::set<DomId> named_;           ///< Domains that have a ring or own a node.
   std::vector<wire::NodePerm> perms_;
 };
 

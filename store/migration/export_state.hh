@@ -1,4 +1,5 @@
-// From our state to a state stream (conformance H8..H11; docs/state-stream.md).
+// Exports the daemon's state as a C xenstored state stream (conformance H8..H11;
+// docs/state-stream.md).
 #pragma once
 
 #include <cstdint>
@@ -20,41 +21,46 @@ namespace vxs::store::migration {
 struct ExportOptions {
   protocol::migration::Version version = protocol::migration::Version::k2;
   protocol::migration::Global descriptors{};
-  DomId store_domid = 0;               ///< the domain the daemon runs in: sockets act as it
-  std::uint32_t offered_features = 0;  ///< of domains for which none were set
-  std::uint32_t known_features = ~0U;  ///< to whoever reads it; no domain is said to have others
-  /// Version 2: false for a C xenstored, since 4.22 ends itself over a watch with a depth
-  /// (CVE-2026-79607), and no repaired one is known yet. The watch then has none.
+  DomId store_domid = 0;  ///< The daemon's own domain. Socket clients act as this domain.
+  std::uint32_t offered_features = 0;  ///< Default for domains without explicit features.
+  /// Features that the reading daemon supports. All other feature bits are cleared.
+  std::uint32_t known_features = ~0U;
+  /// For version 2: whether to export watch depths. Must be false if the reader is C xenstored,
+  /// because 4.22 aborts on a watch with a depth (CVE-2026-79607) and no fixed release is known
+  /// yet. If false, watches are exported with unlimited depth.
   bool watch_depths = true;
 };
 
 struct Exported {
   std::string stream;
-  std::uint64_t nodes = 0;  ///< the special ones not counted
+  std::uint64_t nodes = 0;  ///< Excludes the special nodes.
   std::uint64_t connections = 0;
   std::uint64_t watches = 0;
-  std::uint64_t domains = 0;  ///< records of them
-  std::vector<Loss> losses;   ///< by connection and domain
+  std::uint64_t domains = 0;  ///< Number of domain records.
+  std::vector<Loss> losses;   ///< State that the stream omits, by connection and domain.
 };
 
-/// Pure; one thread.
+/// Serialises the state. Performs no I/O and is not thread-safe.
 ///
-/// `connections` are those that go on, in the order the other daemon is to have them; a ring's
-/// domain is introduced in `system`. The store domain's ring is written in any case, without a port
-/// if it is not among them: xenstored before 4.22 makes the node "/" with it and takes no other.
-/// Of `system` go: the watches of these connections (by their number), targets and unique ids,
-/// domains with features and quotas where the stream may name them, global quotas. Permissions of
-/// former lives are marked stale. Shutdowns seen, frozen rings and generations have no place in a
-/// stream; the other daemon finds the former out by itself.
+/// `connections` lists the connections to hand over, in the order in which the other daemon should
+/// restore them. The domain of each ring must be introduced in `system`. The store domain's ring is
+/// always written, without a port if it is not in `connections`, because C xenstored before 4.22
+/// creates the node "/" together with that ring and rejects it otherwise.
 ///
-/// Error: a node or connection no record can hold (a value over 65535 bytes), in one sentence, what
-/// clients chose escaped.
+/// From `system`, the stream includes the watches of these connections (in registration order),
+/// targets, unique IDs, global quotas, and the features and quotas of each domain that has a ring
+/// or owns a node. Permissions of previous domain instances are marked stale. The stream cannot
+/// represent observed shutdowns, disabled rings or generations. The other daemon detects the first
+/// two again.
+///
+/// Returns an error message if a node or connection does not fit in a record, such as a value
+/// longer than 65535 bytes. Client-supplied strings in the message are escaped.
 [[nodiscard]] tl::expected<Exported, std::string> export_state(
     const Tree& tree, const SystemState& system, std::span<const LiveConnection> connections,
     const ExportOptions& options);
 
-/// The rings of `system` when there is no process to ask: in the order of their numbers, without
-/// ports, nothing on its way.
+/// Returns the rings recorded in `system`, for an export without a running daemon. They are sorted
+/// by connection ID and have no ports or in-flight data.
 [[nodiscard]] std::vector<LiveConnection> rings_of(const SystemState& system);
 
 }  // namespace vxs::store::migration

@@ -21,7 +21,8 @@ std::string place_of(const wire::DumpReader& reader) {
   return "line " + std::to_string(reader.record());
 }
 
-/// Error: why a record that is right by itself does not fit the others.
+/// Result of importing one record. The error explains why a well-formed record is inconsistent with
+/// the others.
 using RecordTaken = tl::expected<void, std::string>;
 
 class Importer {
@@ -52,8 +53,9 @@ class Importer {
     DomId domid = 0;
   };
 
-  /// Behind the owner a guest can name any domid. So a domain is known by what else the stream says
-  /// of it, perhaps further on.
+  /// First pass: collects the domains that have a ring, own a node or have a domain record.
+  /// Permission entries after the owner do not prove that a domain exists, because a guest can put
+  /// any domid there, and the proof may come later in the stream.
   template <class Reader>
   void learn_domains(Reader reader) {
     for (;;) {
@@ -74,7 +76,7 @@ class Importer {
   template <class Reader>
   tl::expected<void, ImportError> take_all(Reader& reader) {
     learn_domains(reader);
-    // The daemon makes a first tree where "/" has never been written.
+    // Mark "/" as written. Otherwise the daemon would create its initial tree at start-up.
     const PermRef root_perms = tree_.root().perms();
     if (!tree_.load("/", {}, root_perms, options_.seq)) {
       return tl::unexpected(ImportError{.message = "the tree cannot be written"});
@@ -171,8 +173,8 @@ class Importer {
     state.gfn = ring.gfn;
     if (unique_id && *unique_id != 0) {
       state.unique_id = *unique_id;
-      // Permissions read before it have the other number already, and both are as good; one that
-      // means "never" is none.
+      // Use the unique ID as the incarnation, unless earlier permissions already use options_.seq,
+      // which works equally well. kIncarnationStale is reserved and cannot be used.
       const bool can_number = *unique_id != kIncarnationStale && !is_permanent(ring.domid);
       if (can_number && !was_named) state.incarnation = *unique_id;
     }
@@ -224,7 +226,7 @@ class Importer {
         return tl::unexpected("a node of connection " + std::to_string(node.connection) +
                               ", which is unknown");
       }
-      return {};  // of a transaction, which does not survive
+      return {};  // The node belongs to a transaction, and transactions are not imported.
     }
     entries_.clear();
     for (const wire::NodePerm& perm : node.perms) {
@@ -309,7 +311,7 @@ class Importer {
     if (transactions_ != 0) {
       note(std::to_string(transactions_) + " open transactions were passed over: they end");
     }
-    // A target that died is none.
+    // Clear targets that no longer exist.
     for (auto& [domid, state] : out_.system.domains) {
       if (state.target == kDomIdInvalid || out_.system.domains.contains(state.target)) continue;
       note("domain " + std::to_string(domid) + ": its target, domain " +
@@ -324,7 +326,7 @@ class Importer {
   bool has_global_ = false;
   bool has_root_ = false;
   std::uint64_t transactions_ = 0;
-  std::map<std::uint32_t, Client> clients_;  ///< by their id in the stream
+  std::map<std::uint32_t, Client> clients_;  ///< Keyed by the connection ID in the stream.
   std::set<DomId> described_;
   std::set<DomId> known_;
   std::vector<protocol::PermEntry> entries_;

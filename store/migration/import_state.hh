@@ -1,4 +1,5 @@
-// From a state stream to our state (conformance H8..H12; docs/state-stream.md).
+// Imports a C xenstored state stream or an oxenstored dump (conformance H8..H12;
+// docs/state-stream.md).
 #pragma once
 
 #include <cstdint>
@@ -18,63 +19,70 @@
 
 namespace vxs::store::migration {
 
-/// More of one kind than this is no daemon's state.
+/// Sanity limits, far above the size of any real daemon's state.
 inline constexpr std::size_t kMaxImportedConnections = 1U << 20;
 inline constexpr std::size_t kMaxImportedWatches = 1U << 24;
 inline constexpr std::size_t kMaxImportedNodes = 1U << 26;
 inline constexpr std::size_t kMaxImportNotes = 1000;
 
 struct ImportOptions {
-  /// The generation of all nodes, and the incarnation of lives for which the stream has no unique
-  /// id. What is recorded later has higher numbers. Not 0.
+  /// Used as the generation of all nodes, and as the incarnation of domains that have no unique ID
+  /// in the stream. Later records get higher sequence numbers. Must not be 0.
   Seq seq = 1;
-  DomId store_domid = 0;  ///< the domain the daemon runs in: sockets act as it
+  DomId store_domid = 0;  ///< The daemon's own domain. Socket clients act as this domain.
   DomId control_domid = 0;
-  std::uint32_t offered_features = 0;  ///< a domain with these had none set
-  ConnectionId first_connection = 1;   ///< connections are numbered from here
-  std::set<DomId> living{};            ///< domains that Xen has, if it was asked
-  /// The default values of quotas, perhaps several for one name. xenstored 4.22 writes every quota,
-  /// globally and for each domain, whether it was set or not. A global quota with such a value does
-  /// not count as set, nor does an equal one of a domain, so that the configuration still applies.
+  /// A domain with exactly these features is treated as having the default.
+  std::uint32_t offered_features = 0;
+  ConnectionId first_connection = 1;  ///< ID of the first imported connection.
+  std::set<DomId> living{};           ///< Domains that exist in Xen, if Xen was queried.
+  /// Default quota values; a name may appear more than once. C xenstored 4.22 writes every quota,
+  /// both globally and for each domain, whether or not it was set explicitly. A global quota with
+  /// one of these values is treated as unset, as are per-domain quotas equal to it, so that the
+  /// configuration still applies.
   std::vector<protocol::migration::QuotaValue> unset_quotas{};
 };
 
 struct Imported {
   protocol::migration::Version version = protocol::migration::Version::k1;
-  bool from_oxenstored = false;  ///< it was no stream but that one's text
+  bool from_oxenstored = false;  ///< The input was an oxenstored dump, not a state stream.
   protocol::migration::Global descriptors{};
-  /// Handles are not in a stream: they are 0 here. So are event channels of guests and frames,
-  /// which only oxenstored's text has.
+  /// Domain handles are zero, because the input does not contain them. The guests' event channel
+  /// ports and ring frame numbers are also zero, unless the input is an oxenstored dump.
   SystemState system;
-  std::vector<LiveConnection> connections;  ///< in the stream's order
-  std::uint64_t nodes = 0;                  ///< the special ones not counted
+  std::vector<LiveConnection> connections;  ///< In stream order.
+  std::uint64_t nodes = 0;                  ///< Excludes the special nodes.
   std::uint64_t watches = 0;
-  /// Sentences: what was in the stream and is not here. At most kMaxImportNotes.
+  /// Messages that describe what was not imported. At most kMaxImportNotes.
   std::vector<std::string> notes;
 };
 
 struct ImportError {
-  std::uint64_t record = 0;  ///< counted from 1; 0: the stream's header
-  std::uint64_t offset = 0;  ///< in the stream
-  std::string message{};     ///< one sentence with both; what clients chose is escaped
+  std::uint64_t record = 0;  ///< 1-based record number, or 0 for the stream header.
+  std::uint64_t offset = 0;  ///< Byte offset in the stream.
+  std::string message{};     ///< Includes the position. Client-supplied strings are escaped.
 };
 
-/// Reads a whole stream, or oxenstored's text, into `tree`, which came with the initial permissions
-/// and keeps them where the stream says nothing of "/" or the special nodes. Pure; one thread. On
-/// an error `tree` is as it was.
+/// Imports a complete state stream or oxenstored dump into `tree`. On entry, `tree` must have the
+/// initial permissions, which are kept for "/" and the special nodes unless the input overrides
+/// them. On error, `tree` is unchanged. Performs no I/O and is not thread-safe.
 ///
-/// Domains get known by their ring, by a node they own, by a record of their own, and by any
-/// permission that is not stale if they are among the living; all of them are alive, introduced if
-/// they have a ring. A permission of any other domain is nobody's, because guests may name domains
-/// that never were. Permissions of dom0, the store and the control domain and of nobody in
-/// particular have incarnation 0. Passed over, with a note: quotas and records nobody here knows,
-/// transactions and their nodes, special nodes other than the two, a watch that is there twice, a
-/// watch whose depth xenstored 4.22 lost (it is taken with any depth).
+/// A domain becomes known if it has a ring, owns a node or has a domain record. A domain in
+/// `live_domains` also becomes known through any non-stale permission. Known domains are treated as
+/// alive, and as introduced if they have a ring. Permissions for any other domain are marked stale,
+/// because a guest can name a domid that never existed. Permissions for dom0, the store domain, the
+/// control domain and reserved domids have incarnation 0.
 ///
-/// Errors: everything a StreamReader or DumpReader says; a record that needs another before it (a
-/// watch or node of an unknown connection, a node without parent), anything twice (a connection's
-/// id, a domain's ring, a node, a domain's record); a ring of a domid that is none; the limits
-/// above.
+/// The following are skipped with a note: unsupported quotas, unknown record types, transactions
+/// and their nodes, special nodes other than @introduceDomain and @releaseDomain, and duplicate
+/// watches. A watch whose depth was dropped by C xenstored 4.22 is imported with unlimited depth,
+/// also with a note.
+///
+/// Errors:
+/// - any error from StreamReader or DumpReader
+/// - a watch or node of an unknown connection, or a node that precedes its parent
+/// - a duplicate connection ID, ring, node or domain record
+/// - a ring with an invalid domid
+/// - input that exceeds the limits above
 [[nodiscard]] tl::expected<Imported, ImportError> import_state(std::string_view stream,
                                                                const ImportOptions& options,
                                                                PermTable& perms, Tree& tree);

@@ -1,4 +1,4 @@
-// What a stream cannot carry, as values for a message to the operator.
+// Describes state that an exported stream cannot represent, for reporting to the administrator.
 #pragma once
 
 #include <cstdint>
@@ -12,24 +12,25 @@ namespace vxs::store::migration {
 
 struct Loss {
   enum class Kind : std::uint8_t {
-    kWatchDepth,   ///< version 1, or a C daemon's stream: the watch fires at any depth
-    kFeatures,     ///< version 1: what SET_FEATURE said of a domain
-    kDomainQuota,  ///< version 1: a domain's own quota; written, but older daemons pass over it
-    kGlobalQuota,  ///< version 1: the same of a global one
-    kDomain,       ///< neither introduced nor owner of a node: what was set for it
-    kWatch,        ///< a watch of a connection that does not go into the stream
+    /// A watch loses its depth and fires at any depth (version 1, or a stream for C xenstored).
+    kWatchDepth,
+    kFeatures,     ///< The features set with SET_FEATURE are lost (version 1).
+    kDomainQuota,  ///< A per-domain quota is written, but older daemons ignore it (version 1).
+    kGlobalQuota,  ///< A global quota is written, but older daemons ignore it (version 1).
+    kDomain,       ///< The settings of a domain that has no ring and owns no node are lost.
+    kWatch,        ///< A watch is lost because its connection is not exported.
   } kind = Kind::kWatchDepth;
-  std::optional<DomId> domid{};  ///< nothing: no domain, or the socket of nobody knows whom
-  ConnectionId connection = 0;   ///< 0: none
-  std::string name{};            ///< the watch's path, the quota's name
+  std::optional<DomId> domid{};  ///< Unset for global state, or for a socket with an unknown peer.
+  ConnectionId connection = 0;   ///< 0 if not applicable.
+  std::string name{};            ///< The watch path or quota name.
   std::string token{};
-  std::uint64_t number = 0;  ///< depth, features, quota
+  std::uint64_t number = 0;  ///< The watch depth, feature bits or quota value.
   friend bool operator==(const Loss&, const Loss&) = default;
 };
 
-/// One sentence: "domain 5, connection 7: …". What clients chose is escaped.
+/// Returns a message such as "dom5, connection 7: ...". Client-supplied strings are escaped.
 [[nodiscard]] std::string describe(const Loss& loss);
-/// "watch_depth" and so on, for programs.
+/// Returns a machine-readable name such as "watch_depth".
 [[nodiscard]] std::string_view loss_name(Loss::Kind kind) noexcept;
 
 }  // namespace vxs::store::migration

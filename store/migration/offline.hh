@@ -1,5 +1,5 @@
-// Reduces an import to the part that goes on: the state alone (`vxs import`), or the connections
-// too (live update from the C daemon).
+// Turns the result of import_state() into a state that the daemon can start from, either without
+// the connections (`vxs import`) or with them (live update from C xenstored).
 #pragma once
 
 #include "store/migration/import_state.hh"
@@ -7,24 +7,27 @@
 
 namespace vxs::store::migration {
 
-/// Changes `imported` to what a daemon can start from, and adds to its notes what that costs.
+/// Finalises `imported` for use without the original descriptors, and adds a note for everything
+/// that is lost.
 ///
-/// Sockets and their watches go. A ring whose requests or answers were on their way is frozen until
-/// it is introduced again: what follows in it would be misread. What the stream does not say of
-/// domains is taken from the nodes the toolstack keeps of them: the handle from
-/// /local/domain/<n>/vm, the guest's event channel and frame from store/port and store/ring-ref. A
-/// daemon on Xen compares them at its start, so a wrong value costs that domain its nodes and gives
-/// nobody anything. A ring without known event channel is not introduced any more. The permanent
-/// domains need none of this.
+/// Socket connections and their watches are dropped. A ring with in-flight requests or replies is
+/// disabled until its domain is introduced again, because the remaining data would be misparsed.
+///
+/// Domain details that the stream lacks are read from the toolstack's nodes: the handle from
+/// /local/domain/<n>/vm, and the guest's event channel and ring frame from store/port and
+/// store/ring-ref. A daemon running on Xen verifies them at start-up, so a wrong value only causes
+/// that domain to lose its nodes and cannot grant access. A domain whose event channel is unknown
+/// is no longer introduced. Dom0, the store domain and the control domain need no such lookup.
 void settle_offline(const Tree& tree, const ImportOptions& options, Imported& imported);
 
-/// The same where this process has the descriptors: every connection stays, with its watches and
-/// with what is on its way. An event channel that is known already is left as it is. A domain that
-/// no node identifies is not noted: there may be a Xen to ask.
+/// Like finalise_offline_import(), but for a process that has inherited the descriptors, so
+/// connections keep their watches and in-flight data. An event channel that is already known is not
+/// changed. A missing domain handle does not produce a note, because the caller may be able to
+/// query Xen for it.
 void settle_live(const Tree& tree, const ImportOptions& options, Imported& imported);
 
-/// Of a ring that cannot go on with what is on its way: its watches go, it is frozen, and noted.
-/// One with nothing on its way is left as it is.
+/// Handles a ring whose in-flight data cannot be preserved: drops its watches, disables it and adds
+/// a note. Does nothing if the ring has no in-flight data.
 void freeze_if_half_read(const LiveConnection& ring, Imported& imported);
 
 }  // namespace vxs::store::migration
