@@ -153,7 +153,7 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
                                                            const BlockVisitor& visit) {
   auto file = env.open_file(path, false);
   if (!file && file.error().code == ENOENT && !env.link_target(path).empty()) {
-    return damaged(path, 0, "the file on the disk that it names is gone");
+    return damaged(path, 0, "the target of the symbolic link does not exist");
   }
   if (!file) return io_error(path, 0, file.error());
   auto size = (*file)->size();
@@ -169,7 +169,7 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
     case HeaderState::kUnsupportedVersion:
       return unsupported_format(path, "unsupported checkpoint format version");
     default:
-      return damaged(path, 0, "the header is damaged");
+      return damaged(path, 0, "the checkpoint header is damaged");
   }
   const std::uint32_t seed = checkpoint_seed(head);
   std::uint64_t offset = kCheckpointHeaderBytes;
@@ -179,17 +179,18 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
     if (auto read = (*file)->read_at(offset, kBlockHeaderBytes, header_bytes); !read) {
       return io_error(path, offset, read.error());
     }
-    if (header_bytes.size() < kBlockHeaderBytes) return damaged(path, offset, "it ends too early");
+    if (header_bytes.size() < kBlockHeaderBytes)
+      return damaged(path, offset, "unexpected end of file");
     const BlockHeader header = decode_block_header(header_bytes);
     if (header.bytes > kMaxBlockBytes || offset + kBlockHeaderBytes + header.bytes > *size) {
-      return damaged(path, offset, "a block's length is damaged");
+      return damaged(path, offset, "invalid block length");
     }
     if (auto read = (*file)->read_at(offset + kBlockHeaderBytes, header.bytes, payload); !read) {
       return io_error(path, offset, read.error());
     }
     if (payload.size() != header.bytes || header.index != index ||
         !block_is_good(header, header_bytes, payload, seed)) {
-      return damaged(path, offset, "a block's checksum is wrong");
+      return damaged(path, offset, "block checksum mismatch");
     }
     const std::uint64_t next = offset + kBlockHeaderBytes + header.bytes;
     const bool end = header.section == static_cast<std::uint16_t>(Section::kEnd);
@@ -198,12 +199,12 @@ tl::expected<CheckpointMeta, JournalError> scan_checkpoint(Env& env, const std::
         return unsupported_format(
             path, "unsupported checkpoint section " + std::to_string(header.section));
       case BlockUse::kMalformed:
-        return damaged(path, offset, "a block's contents make no state");
+        return damaged(path, offset, "invalid block contents");
       case BlockUse::kTaken:
         break;
     }
     if (end) {
-      if (next != *size) return damaged(path, next, "bytes after the end");
+      if (next != *size) return damaged(path, next, "unexpected data after the end block");
       return meta;
     }
     offset = next;

@@ -124,7 +124,9 @@ IoResult<void> DiskJournal::begin_anew() {
   anew_ = repair_wanted_ = true;
   work_.notify_one();
   const bool done = done_.wait_for(lock, kAnewWait, [this] { return !repair_wanted_; });
-  if (!done) return tl::unexpected(IoError{ETIMEDOUT, "journal: the disk takes no new segment"});
+  if (!done)
+    return tl::unexpected(
+        IoError{ETIMEDOUT, "cannot create a journal segment: timed out waiting for the disk"});
   return failing() ? IoResult<void>(tl::unexpected(failure_)) : IoResult<void>();
 }
 

@@ -68,10 +68,9 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
   if (auto made = env.make_directories(options.directory); !made) return io_error(made.error());
   const bool in_memory = env.is_memory_file_system(options.directory);
   if (options.durability == Durability::kQuorum && !in_memory) {
-    return tl::unexpected(
-        JournalError{JournalError::Kind::kIo, EINVAL,
-                     options.directory +
-                         ": with durability quorum the journal has to be on a tmpfs, as /run is"});
+    return tl::unexpected(JournalError{JournalError::Kind::kIo, EINVAL,
+                                       "cannot open the journal in " + options.directory +
+                                           ": durability quorum requires a tmpfs, such as /run"});
   }
   Recovery recovery(env, options, perms, tree, report, replay);
   if (auto run = recovery.run(); !run) return tl::unexpected(run.error());
@@ -126,7 +125,8 @@ tl::expected<std::unique_ptr<Journal>, JournalError> open_journal(
   journal->begin(
       opening, options.begin_failing ? JournalCore::Begin::kFailing : JournalCore::Begin::kAtOnce);
   if (journal->failing()) {
-    report.notes.push_back("no segment could be made: writes are refused until one can");
+    report.notes.push_back(
+        "cannot create a journal segment; writes are rejected until a retry succeeds");
   } else if (options.durability != Durability::kMemory) {
     journal->store()->remove_empty();
     if (recovery.begins_empty()) remove_old_life(env, options, survey);

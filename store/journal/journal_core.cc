@@ -18,7 +18,7 @@ void JournalCore::set_checkpoint(Seq seq, Seq previous, std::uint64_t bytes_sinc
 }
 
 IoError JournalCore::failing_still() {
-  return {EIO, "journal: the disk failed just before this start"};
+  return {EIO, "cannot write to the journal: the disk failed just before the daemon restarted"};
 }
 
 void JournalCore::checkpoint_done(Seq seq) {
@@ -60,15 +60,17 @@ void JournalCore::give_up_spare() {
 IoResult<void> JournalCore::measure(const Record& record, std::size_t& payload,
                                     std::size_t& frame) {
   if (record_seq(record) != last_seq_ + 1) {
-    return tl::unexpected(IoError{EINVAL, "journal: a record out of order"});
+    return tl::unexpected(
+        IoError{EINVAL, "cannot append to the journal: the record is out of sequence"});
   }
   if (!encoder_.measure(record, payload)) {
-    return tl::unexpected(IoError{EINVAL, "journal: a record without path or permissions"});
+    return tl::unexpected(
+        IoError{EINVAL, "cannot append to the journal: the record lacks a path or permissions"});
   }
   frame = frame_bytes(payload);
   if (has_spare_ && store_->is_pressed(frame)) give_up_spare();
   if (payload > kMaxPayloadBytes || store_->exceeds_budget(frame)) {
-    return tl::unexpected(IoError{ENOSPC, "journal: a record larger than the journal"});
+    return tl::unexpected(IoError{ENOSPC, "cannot append to the journal: the record is too large"});
   }
   return {};
 }

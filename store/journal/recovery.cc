@@ -38,8 +38,8 @@ void Recovery::set_damage(const std::string& path, std::uint64_t offset, const s
   JournalError error;
   error.kind = JournalError::Kind::kDamaged;
   error.message = path + " at byte " + std::to_string(offset) + ": " + what +
-                  "; the state is known up to Seq " + std::to_string(expected_ - 1) +
-                  " only. Nothing was changed. Run `vxs fsck` to see what is left";
+                  "; the state can only be recovered up to #" + std::to_string(expected_ - 1) +
+                  " (no files were modified). Run `vxs fsck` for details";
   damage_ = std::move(error);
 }
 
@@ -86,7 +86,7 @@ tl::expected<void, JournalError> Recovery::run() {
   report_.last_seq = last_seq_;
   if (!bad_checkpoints_.empty() && *bad_checkpoints_.rbegin() > last_seq_) {
     set_damage(path_of(*bad_checkpoints_.rbegin()), 0,
-               "the checkpoint is damaged, and the records before it are gone");
+               "the checkpoint is damaged, and the records needed to rebuild it are missing");
   }
   report_.fresh = last_seq_ == 0 && !damage_;
   const bool went_on = report_.other_boot || damage_ || last_seq_ != report_.checkpoint_seq;
@@ -134,7 +134,8 @@ tl::expected<void, JournalError> Recovery::load_newest_checkpoint() {
     }
     if (meta.error().kind != JournalError::Kind::kDamaged) return tl::unexpected(meta.error());
     bad_checkpoints_.insert(seq);
-    report_.notes.push_back(meta.error().message + "; an older state and the records are used");
+    report_.notes.push_back(meta.error().message +
+                            "; replaying the journal from an older state instead");
   }
   return {};
 }
@@ -185,8 +186,8 @@ void Recovery::find_highest() {
     return;
   }
   report_.notes.push_back(
-      "the state found is of an earlier boot and was left to history; Seq goes "
-      "on after " +
+      "the state from a previous boot was not restored and is kept only in the history; sequence "
+      "numbers continue after #" +
       std::to_string(last_seq_));
 }
 
@@ -237,13 +238,13 @@ bool Recovery::may_be_lost(std::size_t index, const SegmentIdentity& identity) c
 // false), the gap is therefore damage in every durability mode.
 void Recovery::missing_before(std::size_t index, bool begun) {
   const FoundSegment& segment = survey_.segments[index];
-  const std::string what = "it begins with Seq " + std::to_string(segment.opening.first_seq) +
-                           ", but Seq " + std::to_string(expected_) + " is nowhere";
+  const std::string what = "the segment starts at #" + std::to_string(segment.opening.first_seq) +
+                           ", but record #" + std::to_string(expected_) + " is missing";
   if (!begun || !may_be_lost(index, segment.identity)) {
     set_damage(segment.path, 0, what);
     return;
   }
-  report_.notes.push_back(segment.path + ": " + what + "; cut after Seq " +
+  report_.notes.push_back(segment.path + ": " + what + "; journal truncated after #" +
                           std::to_string(expected_ - 1));
   drop_from(index);
 }
@@ -263,13 +264,12 @@ void Recovery::unreadable_segment(std::size_t index) {
                         : options_.durability == Durability::kProcess && report_.other_boot;
   if (lost) {
     report_.notes.push_back(segment.path +
-                            ": the header did not survive the reboot; the records "
-                            "from Seq " +
-                            std::to_string(expected_) + " on are lost");
+                            ": the segment header was lost in the reboot; records from #" +
+                            std::to_string(expected_) + " onwards are lost");
     drop_from(index);
     return;
   }
-  set_damage(segment.path, 0, "the segment's header is damaged");
+  set_damage(segment.path, 0, "the segment header is damaged");
 }
 
 void Recovery::drop_from(std::size_t index) {
@@ -278,7 +278,7 @@ void Recovery::drop_from(std::size_t index) {
     verdicts_[i].remove = true;
     report_.bytes_cut += survey_.segments[i].file_bytes;
     report_.notes.push_back(survey_.segments[i].path +
-                            ": dropped, since records before it are lost");
+                            ": segment discarded because earlier records are lost");
   }
 }
 
@@ -296,7 +296,8 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
   auto file = read_segment(segment);
   if (!file) return io_error(file.error());
   if (segment.opening_inferred) {
-    report_.notes.push_back(segment.path + ": the opening block is bad; its first record was used");
+    report_.notes.push_back(
+        segment.path + ": the opening block is unreadable; reconstructed it from the first record");
   }
   SegmentScan scan(*file, segment.identity, segment.opening.first_seq, same_boot(segment.identity));
   const bool batches = segment.identity.kind == SegmentKind::kWritten;
@@ -359,16 +360,17 @@ bool Recovery::segment_ended(std::size_t index, Seq reached, bool torn, bool dam
       !damaged && (torn || !last) && (last || may_be_lost(index, segment.identity));
   if (!may_cut) {
     set_damage(segment.path, offset,
-               reason.empty() ? "it ends with Seq " + std::to_string(reached) +
-                                    ", but a later segment continues from Seq " +
-                                    std::to_string(limits_[index])
-                              : reason);
+               reason.empty()
+                   ? "the segment ends at #" + std::to_string(reached) +
+                         ", but a later segment continues from #" + std::to_string(limits_[index])
+                   : reason);
     return false;
   }
   report_.bytes_cut += cut;
-  report_.notes.push_back(segment.path + " at byte " + std::to_string(offset) + ": " +
-                          (reason.empty() ? "the rest did not survive the reboot" : reason) +
-                          "; cut after Seq " + std::to_string(reached));
+  report_.notes.push_back(
+      segment.path + " at byte " + std::to_string(offset) + ": " +
+      (reason.empty() ? "the rest of the segment was lost in the reboot" : reason) +
+      "; journal truncated after #" + std::to_string(reached));
   drop_from(index + 1);
   return false;
 }
@@ -377,7 +379,7 @@ tl::expected<bool, JournalError> Recovery::take(const FoundSegment& segment, con
                                                 std::uint64_t at) {
   if (frame.seq < expected_) return true;  // Covered by the checkpoint.
   if (frame.seq >= stop_before_) {
-    set_damage(segment.path, at, "the record does not fit the state");
+    set_damage(segment.path, at, "the record is inconsistent with the state");
     return false;
   }
   auto record = decoder_.decode(frame.seq, frame.type, frame.payload);

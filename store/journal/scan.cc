@@ -47,7 +47,7 @@ SegmentScan::Step SegmentScan::next_mapped() {
                              ? !is_cut_frame(file_.substr(std::min(offset_, readable)))
                              : same_boot_;
     if (is_kept) return stop(Step::kDamaged, "a record within the published length is damaged");
-    return stop(Step::kTorn, "a record of an earlier boot is damaged");
+    return stop(Step::kTorn, "a record from a previous boot is damaged");
   }
   frame_ = *frame;
   offset_ += frame_.bytes;
@@ -100,20 +100,20 @@ SegmentScan::Step SegmentScan::next_written() {
 SegmentScan::Step SegmentScan::judge_written() {
   const bool process = identity_.durability == Durability::kProcess;
   if (process && !same_boot_) {
-    return stop(Step::kTorn, "a record of an earlier boot is damaged");
+    return stop(Step::kTorn, "a record from a previous boot is damaged");
   }
   const Seq durable = std::max(durable_up_to_, durable_after(file_, offset_, seed_));
   // If expected_ is 0, no record of this segment was readable, so any later batch that reports a
   // durable record proves that data was lost.
   if (durable != 0 && (expected_ == 0 || expected_ <= durable)) {
-    return stop(Step::kDamaged,
-                "a record is damaged, and Seq " + std::to_string(durable) + " was safe");
+    return stop(Step::kDamaged, "a record is damaged, although records up to #" +
+                                    std::to_string(durable) + " were durable");
   }
   const bool written_whole = batch_left_ != 0 && has_batch_trailer(file_.substr(batch_at_), batch_);
   if (process && written_whole) {
-    return stop(Step::kDamaged, "a record is damaged in a batch that was written to its end");
+    return stop(Step::kDamaged, "a record is damaged in a completely written batch");
   }
-  return stop(Step::kTorn, "the last batch was not written to its end");
+  return stop(Step::kTorn, "the last batch is incomplete");
 }
 
 Seq durable_after(std::string_view file, std::uint64_t offset, std::uint32_t seed) {

@@ -57,7 +57,8 @@ IoResult<std::shared_ptr<Segment>> SegmentStore::create(std::size_t frame_bytes,
   {
     const std::scoped_lock lock(mutex_);
     if (bytes_.load(std::memory_order_relaxed) + size > budget()) {
-      return tl::unexpected(make_io_error(ENOSPC, "journal budget of", options_.directory));
+      return tl::unexpected(
+          make_io_error(ENOSPC, "journal-max-size reached in", options_.directory));
     }
     bytes_.fetch_add(size, std::memory_order_relaxed);
     number = next_number_++;

@@ -21,7 +21,7 @@ class Exporter {
 
   tl::expected<Exported, std::string> run(const Tree& tree,
                                           std::span<const LiveConnection> connections) {
-    put(options_.descriptors, "the descriptors");
+    put(options_.descriptors, "the global data");
     put_global_quotas();
     const auto is_own = [this](const LiveConnection& one) {
       return one.ring == options_.store_domid;
@@ -38,7 +38,7 @@ class Exporter {
       if (const Node* node = tree.find(name)) put_node(name, *node);
     }
     put_domains();
-    put(wire::End{}, "the end");
+    put(wire::End{}, "the end marker");
     if (failed_) return tl::unexpected(*failed_);
     return std::move(out_);
   }
@@ -49,7 +49,7 @@ class Exporter {
   template <typename Record>
   void put(const Record& record, std::string_view what) {
     if (failed_ || writer_.put(record)) return;
-    failed_ = protocol::escaped(what) + " does not fit a record of a state stream";
+    failed_ = protocol::escaped(what) + " does not fit in a state stream record";
   }
 
   void put_global_quotas() {
@@ -61,7 +61,7 @@ class Exporter {
         out_.losses.push_back({.kind = Loss::Kind::kGlobalQuota, .name = name, .number = value});
       }
     }
-    put(wire::GlobalQuota{.domain = quotas, .global = {}}, "the global quotas");
+    put(wire::GlobalQuota{.domain = quotas, .global = {}}, "the list of global quotas");
   }
 
   void put_own_ring() {
@@ -184,7 +184,7 @@ class Exporter {
                        .features = domain.features.value_or(options_.offered_features) &
                                    options_.known_features,
                        .quotas = quotas},
-          "domain " + std::to_string(domid));
+          "dom" + std::to_string(domid));
       ++out_.domains;
     }
   }

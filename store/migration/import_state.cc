@@ -79,7 +79,7 @@ class Importer {
     // Mark "/" as written. Otherwise the daemon would create its initial tree at start-up.
     const PermRef root_perms = tree_.root().perms();
     if (!tree_.load("/", {}, root_perms, options_.seq)) {
-      return tl::unexpected(ImportError{.message = "the tree cannot be written"});
+      return tl::unexpected(ImportError{.message = "cannot initialise the root node"});
     }
     for (;;) {
       const auto record = reader.next();
@@ -115,7 +115,7 @@ class Importer {
   RecordTaken take(const wire::End&) { return {}; }
 
   RecordTaken take(const wire::Unknown& unknown) {
-    note("a record of the unknown type " + std::to_string(unknown.type) + " was passed over");
+    note("skipped a record of unknown type " + std::to_string(unknown.type));
     return {};
   }
 
@@ -125,7 +125,7 @@ class Importer {
   }
 
   RecordTaken take(const wire::Global& global) {
-    if (has_global_) return tl::make_unexpected("there is a second GLOBAL_DATA");
+    if (has_global_) return tl::make_unexpected("duplicate GLOBAL_DATA record");
     has_global_ = true;
     out_.descriptors = global;
     return {};
@@ -133,7 +133,7 @@ class Importer {
 
   RecordTaken take(const wire::Connection& connection) {
     if (clients_.size() >= kMaxImportedConnections)
-      return tl::make_unexpected("there are too many connections");
+      return tl::make_unexpected("too many connections");
     LiveConnection live;
     live.id = options_.first_connection + clients_.size();
     live.input = connection.input;
@@ -147,7 +147,7 @@ class Importer {
       live.fd = std::get<wire::SocketSpec>(connection.spec).fd;
     }
     if (!clients_.emplace(connection.id, client).second) {
-      return tl::unexpected("the connection " + std::to_string(connection.id) + " is there twice");
+      return tl::unexpected("duplicate connection " + std::to_string(connection.id));
     }
     out_.connections.push_back(std::move(live));
     return {};
@@ -156,15 +156,15 @@ class Importer {
   RecordTaken introduce(const wire::RingSpec& ring, std::optional<std::uint64_t> unique_id,
                         LiveConnection& live) {
     if (ring.domid >= kDomIdFirstReserved) {
-      return tl::unexpected("there can be no domain " + std::to_string(ring.domid));
+      return tl::unexpected("invalid domid " + std::to_string(ring.domid));
     }
     if (ring.target != kDomIdInvalid && ring.target >= kDomIdFirstReserved) {
-      return tl::unexpected("there can be no target " + std::to_string(ring.target));
+      return tl::unexpected("invalid target domid " + std::to_string(ring.target));
     }
     const bool was_named = out_.system.domains.contains(ring.domid);
     SystemState::DomainState& state = domain(ring.domid);
     if (state.introduced) {
-      return tl::unexpected("domain " + std::to_string(ring.domid) + " has a second ring");
+      return tl::unexpected("duplicate ring for dom" + std::to_string(ring.domid));
     }
     state.introduced = true;
     state.connection = live.id;
@@ -186,22 +186,20 @@ class Importer {
   RecordTaken take(const wire::Watch& watch) {
     const auto client = clients_.find(watch.connection);
     if (client == clients_.end()) {
-      return tl::unexpected("a watch of connection " + std::to_string(watch.connection) +
-                            ", which is unknown");
+      return tl::unexpected("watch refers to unknown connection " +
+                            std::to_string(watch.connection));
     }
-    if (out_.watches >= kMaxImportedWatches)
-      return tl::make_unexpected("there are too many watches");
+    if (out_.watches >= kMaxImportedWatches) return tl::make_unexpected("too many watches");
     const bool relative = watch.path.front() != '/' && watch.path.front() != '@';
     const auto path = protocol::canonicalize_path(watch.path,
                                                   {.base_domid = client->second.domid,
                                                    .allow_special = true,
                                                    .guest_limit = wire::kMaxStreamPath},
                                                   scratch_);
-    if (!path)
-      return tl::unexpected("a watch on " + protocol::escaped(watch.path) + ", which is no path");
+    if (!path) return tl::unexpected("invalid watch path '" + protocol::escaped(watch.path) + "'");
     if (watch.layout == wire::WatchLayout::kCut) {
       note("connection " + std::to_string(client->second.id) + ": the depth of the watch on " +
-           protocol::escaped(*path) + " is missing in the stream; it fires at any depth");
+           protocol::escaped(*path) + " is missing from the stream; it fires at any depth");
     }
     SystemState::ConnectionState& owner = out_.system.connections[client->second.id];
     const bool is_new = owner.watches.add({.connection = client->second.id,
@@ -214,8 +212,8 @@ class Importer {
       ++owner.next_watch;
       ++out_.watches;
     } else {
-      note("connection " + std::to_string(client->second.id) + ": the watch on " +
-           protocol::escaped(*path) + " is there twice; one was taken");
+      note("connection " + std::to_string(client->second.id) + ": skipped a duplicate watch on " +
+           protocol::escaped(*path));
     }
     return {};
   }
@@ -223,8 +221,8 @@ class Importer {
   RecordTaken take(const wire::Node& node) {
     if (node.connection != 0) {
       if (!clients_.contains(node.connection)) {
-        return tl::unexpected("a node of connection " + std::to_string(node.connection) +
-                              ", which is unknown");
+        return tl::unexpected("node refers to unknown connection " +
+                              std::to_string(node.connection));
       }
       return {};  // The node belongs to a transaction, and transactions are not imported.
     }
@@ -235,19 +233,18 @@ class Importer {
     PermRef list = perms_.intern(entries_);
     if (node.path.front() == '@') {
       if (tree_.find(node.path) == nullptr) {
-        note("the special node " + protocol::escaped(node.path) + " was passed over");
+        note("skipped unsupported special node " + protocol::escaped(node.path));
       } else if (!tree_.load(node.path, {}, std::move(list), options_.seq)) {
-        return tl::unexpected("the permissions of " + protocol::escaped(node.path) +
-                              " cannot be set");
+        return tl::unexpected("cannot set the permissions of " + protocol::escaped(node.path));
       }
       return {};
     }
-    if (out_.nodes >= kMaxImportedNodes) return tl::make_unexpected("there are too many nodes");
+    if (out_.nodes >= kMaxImportedNodes) return tl::make_unexpected("too many nodes");
     if (node.path == "/" && std::exchange(has_root_, true))
-      return tl::make_unexpected("the node / is there twice");
+      return tl::make_unexpected("duplicate node /");
     if (!tree_.load(node.path, node.value, std::move(list), options_.seq)) {
-      return tl::unexpected("the node " + protocol::escaped(node.path) +
-                            " is there twice, or before its parent");
+      return tl::unexpected("node " + protocol::escaped(node.path) +
+                            " is a duplicate or precedes its parent");
     }
     ++out_.nodes;
     return {};
@@ -270,20 +267,19 @@ class Importer {
   RecordTaken take(const wire::GlobalQuota& quota) {
     take_quotas(quota.domain, out_.system.global_quotas);
     for (const wire::QuotaValue& one : quota.global) {
-      note("the quota " + protocol::escaped(one.name) +
-           " of all domains together was passed over: there is none here");
+      note("skipped quota " + protocol::escaped(one.name) +
+           ": limits on the total of all domains are not supported");
     }
     return {};
   }
 
   RecordTaken take(const wire::Domain& record) {
     if (record.domid >= kDomIdFirstReserved) {
-      note("the record of domain " + std::to_string(record.domid) +
-           " was passed over: there can be none");
+      note("skipped a domain record with reserved domid " + std::to_string(record.domid));
       return {};
     }
     if (!described_.insert(record.domid).second) {
-      return tl::unexpected("a second record of domain " + std::to_string(record.domid));
+      return tl::unexpected("duplicate domain record for dom" + std::to_string(record.domid));
     }
     SystemState::DomainState& state = domain(record.domid);
     if (record.features && *record.features != options_.offered_features) {
@@ -309,13 +305,14 @@ class Importer {
   void finish() {
     forget_unset_quotas();
     if (transactions_ != 0) {
-      note(std::to_string(transactions_) + " open transactions were passed over: they end");
+      note("discarded " + std::to_string(transactions_) +
+           (transactions_ == 1 ? " open transaction" : " open transactions"));
     }
     // Clear targets that no longer exist.
     for (auto& [domid, state] : out_.system.domains) {
       if (state.target == kDomIdInvalid || out_.system.domains.contains(state.target)) continue;
-      note("domain " + std::to_string(domid) + ": its target, domain " +
-           std::to_string(state.target) + ", is not in the stream");
+      note("dom" + std::to_string(domid) + ": cleared target dom" + std::to_string(state.target) +
+           ", which is not in the stream");
       state.target = kDomIdInvalid;
     }
   }

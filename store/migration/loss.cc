@@ -7,7 +7,7 @@ namespace {
 
 std::string who(const Loss& loss) {
   std::string text;
-  if (loss.domid) text = "domain " + std::to_string(*loss.domid);
+  if (loss.domid) text = "dom" + std::to_string(*loss.domid);
   if (loss.connection != 0) {
     if (!text.empty()) text += ", ";
     text += "connection " + std::to_string(loss.connection);
@@ -26,13 +26,13 @@ std::string what(const Loss& loss) {
     case Loss::Kind::kWatchDepth:
       return watch(loss) + " loses its depth of " + number + ": it fires at any depth";
     case Loss::Kind::kFeatures:
-      return "the features that were set (" + number + ") are lost";
+      return "the feature setting (" + number + ") is lost";
     case Loss::Kind::kDomainQuota:
     case Loss::Kind::kGlobalQuota:
       return "the quota " + protocol::escaped(loss.name) + " = " + number +
-             " is known to xenstored 4.22 and newer only";
+             " requires C xenstored 4.22 or later";
     case Loss::Kind::kDomain:
-      return "it has no ring and owns no node: features and quotas that were set are lost";
+      return "feature and quota settings are lost because the domain has no ring and owns no nodes";
     case Loss::Kind::kWatch:
       return watch(loss) + " is lost with its connection";
   }

@@ -12,7 +12,7 @@ void note(Imported& imported, std::string sentence) {
   if (imported.notes.size() < kMaxImportNotes) imported.notes.push_back(std::move(sentence));
 }
 void note(Imported& imported, DomId domid, std::string_view sentence) {
-  note(imported, "domain " + std::to_string(domid) + ": " + std::string(sentence));
+  note(imported, "dom" + std::to_string(domid) + ": " + std::string(sentence));
 }
 
 void drop_watches(Imported& imported, ConnectionId id) {
@@ -50,7 +50,10 @@ class Offline {
       staying.push_back(std::move(one));
     }
     imported_.connections = std::move(staying);
-    if (sockets != 0) note(imported_, std::to_string(sockets) + " socket connections end here");
+    if (sockets != 0) {
+      note(imported_, "dropped " + std::to_string(sockets) +
+                          (sockets == 1 ? " socket connection" : " socket connections"));
+    }
   }
 
   void identify_all() {
@@ -67,16 +70,17 @@ class Offline {
       domain.handle = *nodes.handle;
     } else if (!live_) {
       note(imported_, domid,
-           "no /vm says which life of this domid it is: a daemon on Xen will take it for one "
-           "that ended" +
-               std::string(domain.unique_id == 0 ? "" : ", unless Xen tells it unique ids"));
+           "cannot identify the domain: its vm node is missing or invalid. A daemon running on Xen "
+           "will treat the domain as destroyed" +
+               std::string(domain.unique_id == 0 ? "" : ", unless Xen reports unique domain IDs"));
     }
     if (!domain.introduced) return;
     if (domain.gfn == 0) domain.gfn = nodes.gfn;
     if (domain.remote_port == 0) domain.remote_port = nodes.port;
     if (domain.remote_port != 0) return;
     note(imported_, domid,
-         "no store/port says which event channel its ring has; it is to be introduced again");
+         "cannot find the ring's event channel: store/port is missing or invalid. The domain must "
+         "be introduced again");
     drop_watches(imported_, domain.connection);
     std::erase_if(imported_.connections,
                   [&](const LiveConnection& one) { return one.id == domain.connection; });
@@ -106,7 +110,8 @@ void freeze_if_half_read(const LiveConnection& ring, Imported& imported) {
   drop_watches(imported, ring.id);
   imported.system.connections[ring.id].frozen = true;
   note(imported, *ring.ring,
-       "requests or answers were on their way; its ring rests until it is introduced again");
+       "requests or replies were in flight; the ring is disabled until the domain is introduced "
+       "again");
 }
 
 }  // namespace vxs::store::migration

@@ -184,7 +184,7 @@ TEST_F(StockToOurs, H8_TreeGuestsAndWatchesOfTheStockDaemonGoOnWithOurs) {
   EXPECT_EQ(json["stream_version"], 1);
   EXPECT_EQ(json["rings"], 3);
   EXPECT_EQ(json["watches"], 2);
-  EXPECT_EQ(json["notes"], nlohmann::json({"1 socket connections end here"})) << run.out;
+  EXPECT_EQ(json["notes"], nlohmann::json({"dropped 1 socket connection"})) << run.out;
 
   ours_->restart();
   EXPECT_EQ(listing(ours_->dir()), before);
@@ -221,8 +221,8 @@ TEST_F(StockToOurs, H8_WithoutTheToolstacksNodesADomainIsNotTakenForTheOneItMayB
   dump(dom0);
   const Outcome run = vxs(ours_->dir(), {"import", file_});
   ASSERT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_THAT(run.out, HasSubstr("domain 5: no /vm says which life of this domid it is"));
-  EXPECT_THAT(run.out, HasSubstr("domain 6: no store/port says which event channel"));
+  EXPECT_THAT(run.out, HasSubstr("dom5: cannot identify the domain"));
+  EXPECT_THAT(run.out, HasSubstr("dom6: cannot find the ring's event channel"));
   ours_->restart();
   WireClient again(ours_->socket_path());
   EXPECT_EQ(again.call(kRead, zstrings({home(5) + "/data/mine"})).error(), "ENOENT");
@@ -317,13 +317,12 @@ TEST_F(OursToStock, H8_TheStockDaemonStartsFromWhatWeExport) {
   const auto json = nlohmann::json::parse(run.out);
   std::vector<std::string> sentences;
   for (const auto& loss : json["losses"]) sentences.push_back(loss["message"]);
-  EXPECT_THAT(
-      sentences,
-      testing::UnorderedElementsAre(
-          testing::MatchesRegex("domain 5, connection [0-9]+: the watch on "
-                                "/local/domain/5/data \\(token token\\) loses its depth of 1.*"),
-          "domain 5: the quota nodes = 7 is known to xenstored 4.22 and newer only",
-          "domain 5: the features that were set (6) are lost"));
+  EXPECT_THAT(sentences, testing::UnorderedElementsAre(
+                             testing::MatchesRegex(
+                                 "dom5, connection [0-9]+: the watch on "
+                                 "/local/domain/5/data \\(token token\\) loses its depth of 1.*"),
+                             "dom5: the quota nodes = 7 requires C xenstored 4.22 or later",
+                             "dom5: the feature setting (6) is lost"));
 
   StockDaemon stock = start_stock(machine);
   EXPECT_EQ(listing(rundir_.path()), before);

@@ -58,8 +58,8 @@ TEST_F(StreamByHand, H9_ARingWithMoreOnItsWayThanASlotHoldsRestsUntilItIsIntrodu
   WireClient dom0(socket_path());
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"3"})).payload, zstrings({"T"}));
   EXPECT_TRUE(
-      says("domain 3: requests or answers were on their way; its ring rests "
-           "until it is introduced again"));
+      says("dom3: requests or replies were in flight; the ring is disabled until the domain is "
+           "introduced again"));
   three.send({.type = support::kRead, .req_id = 1, .tx_id = 0, .payload = zstrings({"/"})});
   EXPECT_FALSE(three.receive(100ms).has_value());
   ASSERT_EQ(dom0.call(support::kIntroduce, three.introduction()).payload, zstrings({"OK"}));

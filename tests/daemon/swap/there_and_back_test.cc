@@ -347,26 +347,22 @@ TEST_F(ThereAndBack, H8_WhatTheCDaemonCannotCarryIsLoggedByConnectionAndDomain) 
   }
   EXPECT_EQ(std::erase_if(lines,
                           [](const auto& line) {
-                            return line.starts_with("not transferred: domain 0: the features");
+                            return line.starts_with("not transferred: dom0: the feature setting");
                           }),
             of_dom0);
   EXPECT_THAT(
       lines,
       testing::UnorderedElementsAre(
-          testing::MatchesRegex("not transferred: domain 3, connection [0-9]+: the watch on "
+          testing::MatchesRegex("not transferred: dom3, connection [0-9]+: the watch on "
                                 "/local/domain/3/device \\(token d\\) loses its depth of 1: it "
                                 "fires at any depth"),
           testing::MatchesRegex("not transferred: connection [0-9]+: the watch on /tool \\(token "
                                 "dom0\\) loses its depth of 2: it fires at any depth"),
-          "not transferred: domain 3: the quota nodes = 7 is known to xenstored 4.22 and newer "
-          "only",
-          "not transferred: all domains: the quota watches = 50 is known to xenstored 4.22 and "
-          "newer "
-          "only",
-          "not transferred: domain 4: the features that were set (6) are lost",
-          "not transferred: domain 5: it has no ring and owns no node: features and quotas that "
-          "were "
-          "set are lost"));
+          "not transferred: dom3: the quota nodes = 7 requires C xenstored 4.22 or later",
+          "not transferred: all domains: the quota watches = 50 requires C xenstored 4.22 or later",
+          "not transferred: dom4: the feature setting (6) is lost",
+          "not transferred: dom5: feature and quota settings are lost because the domain has no ring "
+          "and owns no nodes"));
   EXPECT_THAT(output(), HasSubstr(", not transferred: " + std::to_string(6 + of_dom0) + ")"));
   // And so it is.
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif/0", ""), "");

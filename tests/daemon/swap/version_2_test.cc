@@ -178,7 +178,7 @@ TEST_F(From422, Bug_H10_AQuotaThatNobodySetIsWhatIsConfigured) {
   for (std::string line; std::getline(losses, line);) {
     if (line.find("quota") != std::string::npos) lines.push_back(line);
   }
-  EXPECT_THAT(lines, ElementsAre(HasSubstr("domain 3: the quota watches = 7")));
+  EXPECT_THAT(lines, ElementsAre(HasSubstr("dom3: the quota watches = 7")));
 }
 
 // --- to the C daemon ---------------------------------------------------------

@@ -91,7 +91,7 @@ TEST_F(QuorumTest, ADamagedRecordIsNeverCutWhateverTheBoot) {
     w.options.boot_id = boot;
     ASSERT_FALSE(w.open()) << boot;
     EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
-    EXPECT_NE(w.error.message.find("Seq 20 "), std::string::npos) << w.error.message;
+    EXPECT_NE(w.error.message.find("#20 "), std::string::npos) << w.error.message;
   }
 }
 
@@ -100,7 +100,7 @@ TEST_F(QuorumTest, AJournalOnADiskIsRefused) {
   Workload w(env, small_options(Durability::kQuorum), 5);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.code, EINVAL);
-  EXPECT_NE(w.error.message.find("has to be on a tmpfs"), std::string::npos) << w.error.message;
+  EXPECT_NE(w.error.message.find("requires a tmpfs"), std::string::npos) << w.error.message;
 }
 
 }  // namespace

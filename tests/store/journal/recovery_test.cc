@@ -23,7 +23,7 @@ TEST_F(RecoveryTest, MappedDamageWithinThePublishedLengthIsRefusedAndNamed) {
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
   EXPECT_NE(w.error.message.find(file), std::string::npos) << w.error.message;
   EXPECT_NE(w.error.message.find("byte " + std::to_string(at)), std::string::npos);
-  EXPECT_NE(w.error.message.find("Seq 20 "), std::string::npos) << w.error.message;
+  EXPECT_NE(w.error.message.find("#20 "), std::string::npos) << w.error.message;
   EXPECT_NE(w.error.message.find("vxs fsck"), std::string::npos);
   EXPECT_EQ(env.contents(file), before);
 
@@ -144,7 +144,7 @@ TEST_F(RecoveryTest, DiskDamageBelowDurableIsRefusedAndATornLastBatchIsCut) {
   env.damage(file, find_seq(file, 12) + 25);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
-  EXPECT_NE(w.error.message.find("Seq 11 "), std::string::npos) << w.error.message;
+  EXPECT_NE(w.error.message.find("#11 "), std::string::npos) << w.error.message;
   // A batch header in the middle.
   env.put_file(file, good);
   env.damage(file, find_seq(file, 11) - 10);
@@ -250,7 +250,8 @@ TEST_F(RecoveryTest, ARecordThatDoesNotFitIsDamageAndIsNotHalfApplied) {
       w.journal->append(CommitRecord{.seq = 11, .kind = CommitKind::kSingle, .changes = changes}));
   kill(w);
   ASSERT_FALSE(w.open());
-  EXPECT_NE(w.error.message.find("does not fit"), std::string::npos) << w.error.message;
+  EXPECT_NE(w.error.message.find("inconsistent with the state"), std::string::npos)
+      << w.error.message;
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open());
   EXPECT_EQ(w.journal->last_seq(), 10U);

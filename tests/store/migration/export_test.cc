@@ -109,7 +109,7 @@ TEST(ExportTest, H10_ADomainThatNothingNamesIsLostAndSaidSo) {
   ASSERT_EQ(exported->losses.size(), 1U);
   EXPECT_EQ(
       describe(exported->losses[0]),
-      "domain 5: it has no ring and owns no node: features and quotas that were set are lost");
+      "dom5: feature and quota settings are lost because the domain has no ring and owns no nodes");
   EXPECT_EQ(exported->domains, 0U);
 }
 
@@ -130,7 +130,7 @@ TEST(ExportTest, H10_AValueThatNoRecordHoldsEndsTheExport) {
   std::string stream;
   const auto exported = export_to(stream, state, {}, wire::Version::k2);
   ASSERT_FALSE(exported);
-  EXPECT_EQ(exported.error(), "/a does not fit a record of a state stream");
+  EXPECT_EQ(exported.error(), "/a does not fit in a state stream record");
 }
 
 }  // namespace

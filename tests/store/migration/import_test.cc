@@ -51,43 +51,43 @@ std::vector<std::string> notes_about(const std::vector<wire::Record>& records) {
 
 TEST(ImportTest, H8_WhatNeedsAnotherRecordComesAfterIt) {
   EXPECT_THAT(complaint_about({ring(1, 5), wire::Watch{.connection = 2, .path = "/a"}}),
-              HasSubstr("record 2, byte 48: a watch of connection 2, which is unknown"));
-  EXPECT_THAT(complaint_about({node("/a/b")}),
-              HasSubstr("the node /a/b is there twice, or before"));
+              HasSubstr("record 2, byte 48: watch refers to unknown connection 2"));
+  EXPECT_THAT(complaint_about({node("/a/b")}), HasSubstr("node /a/b is a duplicate or precedes"));
   EXPECT_THAT(complaint_about({wire::Node{.connection = 3, .path = "/a"}}),
-              HasSubstr("a node of connection 3, which is unknown"));
+              HasSubstr("node refers to unknown connection 3"));
 }
 
 TEST(ImportTest, H8_NothingIsThereTwice) {
-  EXPECT_THAT(complaint_about({wire::Global{}, wire::Global{}}), HasSubstr("second GLOBAL_DATA"));
-  EXPECT_THAT(complaint_about({ring(1, 5), ring(1, 6)}), HasSubstr("connection 1 is there twice"));
-  EXPECT_THAT(complaint_about({ring(1, 5), ring(2, 5)}), HasSubstr("domain 5 has a second ring"));
-  EXPECT_THAT(complaint_about({node("/"), node("/")}), HasSubstr("the node / is there twice"));
-  EXPECT_THAT(complaint_about({node("/a"), node("/a")}), HasSubstr("/a is there twice"));
+  EXPECT_THAT(complaint_about({wire::Global{}, wire::Global{}}),
+              HasSubstr("duplicate GLOBAL_DATA"));
+  EXPECT_THAT(complaint_about({ring(1, 5), ring(1, 6)}), HasSubstr("duplicate connection 1"));
+  EXPECT_THAT(complaint_about({ring(1, 5), ring(2, 5)}), HasSubstr("duplicate ring for dom5"));
+  EXPECT_THAT(complaint_about({node("/"), node("/")}), HasSubstr("duplicate node /"));
+  EXPECT_THAT(complaint_about({node("/a"), node("/a")}), HasSubstr("/a is a duplicate"));
   EXPECT_THAT(complaint_about({wire::Domain{.domid = 5}, wire::Domain{.domid = 5}}),
-              HasSubstr("a second record of domain 5"));
+              HasSubstr("duplicate domain record for dom5"));
 }
 
 TEST(ImportTest, H9_ReservedDomidsHaveNoRing) {
-  EXPECT_THAT(complaint_about({ring(1, kDomIdSelf)}), HasSubstr("no domain 32752"));
+  EXPECT_THAT(complaint_about({ring(1, kDomIdSelf)}), HasSubstr("invalid domid 32752"));
   EXPECT_THAT(complaint_about({wire::Connection{
                   .id = 1, .spec = wire::RingSpec{.domid = 5, .target = 0xffff}}}),
-              HasSubstr("no target 65535"));
+              HasSubstr("invalid target domid 65535"));
 }
 
 TEST(ImportTest, H8_WhatIsPassedOverIsSaid) {
   EXPECT_THAT(notes_about({ring(1, 5), wire::Transaction{.connection = 1, .id = 7},
                            wire::Node{.connection = 1, .path = "/gone"}}),
-              ElementsAre("1 open transactions were passed over: they end"));
-  EXPECT_THAT(notes_about({node("@mine")}), ElementsAre("the special node @mine was passed over"));
+              ElementsAre("discarded 1 open transaction"));
+  EXPECT_THAT(notes_about({node("@mine")}), ElementsAre("skipped unsupported special node @mine"));
   EXPECT_THAT(notes_about({ring(1, 5), wire::Watch{.connection = 1, .path = "/a", .token = "t"},
                            wire::Watch{.connection = 1, .path = "/a", .token = "t"}}),
-              ElementsAre("connection 1: the watch on /a is there twice; one was taken"));
+              ElementsAre("connection 1: skipped a duplicate watch on /a"));
   EXPECT_THAT(notes_about({wire::Domain{.domid = kDomIdAny}}),
-              ElementsAre(HasSubstr("the record of domain 32757 was passed over")));
+              ElementsAre(HasSubstr("skipped a domain record with reserved domid 32757")));
   EXPECT_THAT(
       notes_about({wire::Connection{.id = 1, .spec = wire::RingSpec{.domid = 5, .target = 6}}}),
-      ElementsAre("domain 5: its target, domain 6, is not in the stream"));
+      ElementsAre("dom5: cleared target dom6, which is not in the stream"));
 }
 
 TEST(ImportTest, H11_ADepthThatTheStockDaemonLostIsAnyDepthAndSaid) {
@@ -103,7 +103,7 @@ TEST(ImportTest, H11_ADepthThatTheStockDaemonLostIsAnyDepthAndSaid) {
   const auto imported = import_from(stream, state);
   ASSERT_TRUE(imported) << imported.error().message;
   EXPECT_THAT(imported->notes, ElementsAre("connection 1: the depth of the watch on /abc is "
-                                           "missing in the stream; it fires at any depth"));
+                                           "missing from the stream; it fires at any depth"));
   const auto& watches = state.system.connections.at(1).watches;
   EXPECT_EQ(watches.find("/abc", "to")->depth, std::nullopt);
 }
@@ -208,7 +208,9 @@ TEST(OfflineTest, H12_ARingWithoutKnownPortIsToBeIntroducedAgain) {
     auto records = whole_domain();
     std::get<wire::Node>(records[7]).value = port;
     const Imported imported = settled(records);
-    EXPECT_THAT(imported.notes, ElementsAre(HasSubstr("domain 5: no store/port"))) << port;
+    EXPECT_THAT(imported.notes,
+                ElementsAre(HasSubstr("dom5: cannot find the ring's event channel")))
+        << port;
     EXPECT_FALSE(imported.system.domains.at(5).introduced);
     EXPECT_TRUE(imported.system.connections.empty());
     EXPECT_TRUE(imported.connections.empty());
@@ -223,7 +225,7 @@ TEST(OfflineTest, AHandleIsTakenWholeOrNotAtAll) {
     auto records = whole_domain();
     std::get<wire::Node>(records[5]).value = vm;
     const Imported imported = settled(records);
-    EXPECT_THAT(imported.notes, ElementsAre(HasSubstr("domain 5: no /vm"))) << vm;
+    EXPECT_THAT(imported.notes, ElementsAre(HasSubstr("dom5: cannot identify the domain"))) << vm;
     EXPECT_THAT(imported.system.domains.at(5).handle, testing::Each(0));
   }
 }
@@ -234,14 +236,14 @@ TEST(OfflineTest, H9_AUniqueIdIsNoReplacementForAHandle) {
   EXPECT_THAT(settled(records).notes, testing::IsEmpty());
   std::get<wire::Node>(records[5]).value = "";
   EXPECT_THAT(settled(records).notes,
-              ElementsAre(HasSubstr("one that ended, unless Xen tells it unique ids")));
+              ElementsAre(HasSubstr("as destroyed, unless Xen reports unique domain IDs")));
 }
 
 TEST(OfflineTest, H9_ARingWithBytesOnTheirWayRests) {
   auto records = whole_domain();
   std::get<wire::Connection>(records[0]).input = "half a request";
   const Imported imported = settled(records);
-  EXPECT_THAT(imported.notes, ElementsAre(HasSubstr("domain 5: requests or answers")));
+  EXPECT_THAT(imported.notes, ElementsAre(HasSubstr("dom5: requests or replies")));
   EXPECT_TRUE(imported.system.connections.at(1).frozen);
   EXPECT_TRUE(imported.system.connections.at(1).watches.empty());
 }
@@ -251,7 +253,7 @@ TEST(OfflineTest, SocketsEndWithTheirWatches) {
   records.push_back(wire::Connection{.id = 2, .spec = wire::SocketSpec{.fd = 3}});
   records.push_back(wire::Watch{.connection = 2, .path = "/a", .token = "t"});
   const Imported imported = settled(records);
-  EXPECT_THAT(imported.notes, ElementsAre("1 socket connections end here"));
+  EXPECT_THAT(imported.notes, ElementsAre("dropped 1 socket connection"));
   EXPECT_EQ(imported.connections.size(), 1U);
   EXPECT_EQ(imported.system.connections.size(), 1U);
 }
