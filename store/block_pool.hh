@@ -1,5 +1,5 @@
-// A few freed blocks of each small size, kept for the next change: a change that copies a path
-// frees as many blocks as it takes, more than the heap's own cache holds.
+// A cache of freed small blocks, with one free list per size. A change that copies a path frees as
+// many blocks as it allocates, which is more than malloc's own cache holds.
 #pragma once
 
 #include <array>
@@ -8,7 +8,8 @@
 
 namespace vxs::store {
 
-/// One thread. Copying a pool copies nothing: blocks belong to the pool they were given to.
+/// Not thread-safe. Copying a pool does not copy its blocks; each block stays in the pool to which
+/// it was returned.
 class BlockPool {
  public:
   BlockPool() noexcept = default;
@@ -16,15 +17,15 @@ class BlockPool {
   BlockPool& operator=(const BlockPool& /*other*/) noexcept { return *this; }
   ~BlockPool() { set_limit(0); }
 
-  /// At most this many bytes are kept; 0 gives all back. Sanitizer builds keep none, so that
-  /// they see every use after free.
+  /// Sets the maximum number of bytes cached; 0 frees all blocks. In sanitizer builds the default
+  /// is 0, so that every use after free is detected.
   void set_limit(std::size_t bytes) noexcept {
     limit_ = bytes;
     if (bytes_ > limit_) clear();
   }
   [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
 
-  /// A block of exactly `chunk` bytes of heap (a multiple of 16), nullptr if there is none.
+  /// Returns a cached block whose chunk size is exactly `chunk` (a multiple of 16), or nullptr.
   [[nodiscard]] void* take(std::size_t chunk) noexcept {
     if (chunk > kLargest) return nullptr;
     Free*& head = heads_[chunk / 16];
@@ -34,7 +35,8 @@ class BlockPool {
     bytes_ -= chunk;
     return block;
   }
-  /// Takes the block, which came from operator new, or says no.
+  /// Takes ownership of `block`, which must come from operator new. Returns false, leaving
+  /// ownership with the caller, if the block is too large or the pool is full.
   [[nodiscard]] bool give(void* block, std::size_t chunk) noexcept {
     if (chunk > kLargest || bytes_ + chunk > limit_) return false;
     Free*& head = heads_[chunk / 16];

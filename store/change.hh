@@ -1,7 +1,6 @@
-// What a commit does to the tree, step by step. A Change is mechanical: it holds
-// everything (created ancestors, inherited permissions) that the request's
-// semantics decided, so that recovery, Git history and replication apply it
-// without knowing who may do what.
+// The individual modifications that a commit makes to the tree. A Change records the complete
+// effect of a request, including implicitly created ancestors and inherited permissions. Recovery,
+// the Git history and replication can therefore apply it without any permission checks.
 #pragma once
 
 #include <cassert>
@@ -15,29 +14,30 @@
 namespace vxs::store {
 
 enum class ChangeKind : std::uint8_t {
-  kCreate = 1,    ///< a node that was missing: parent exists; value and perms set
-  kWrite = 2,     ///< an existing node gets a value
-  kRemove = 3,    ///< an existing node goes with its whole subtree
-  kSetPerms = 4,  ///< an existing node gets permissions
+  kCreate = 1,    ///< creates a node with a value and permissions; the parent must exist
+  kWrite = 2,     ///< sets the value of an existing node
+  kRemove = 3,    ///< removes an existing node and its subtree
+  kSetPerms = 4,  ///< sets the permissions of an existing node
 };
 
-/// One step. The views point into memory of the change's maker (a request buffer, a branch's arena,
-/// a journal record) and live as long as that memory.
+/// A single modification. The views are not owned: they point into the creator's memory, such as a
+/// request buffer, a branch's arena or a journal record.
 struct Change {
   ChangeKind kind = ChangeKind::kWrite;
-  /// kCreate only: an ancestor made on the way (fires no event, B2) rather than
-  /// the node the client named.
+  /// kCreate only. True for an implicitly created ancestor of the node that the client named. It
+  /// fires no watch event (B2).
   bool implicit = false;
-  /// Absolute canonical path ("/", "/a/b"), or "@introduceDomain" /
-  /// "@releaseDomain" (kSetPerms only).
+  /// An absolute canonical path such as "/" or "/a/b". For kSetPerms it may also be
+  /// "@introduceDomain" or "@releaseDomain".
   std::string_view path;
   std::string_view value;  ///< kCreate, kWrite
   PermRef perms;           ///< kCreate, kSetPerms
 };
 
-/// How many changes at the front are a chain of new nodes, each the parent of the next, as one
-/// request makes them (B2): what Tree::apply_run() takes at once. 1 for any other change; 0 for
-/// none.
+/// Returns the length of the run at the start of `changes`. A run is a sequence of kCreate changes
+/// in which each node is the parent of the next, as produced by a single request (B2).
+/// Tree::apply_run() applies a run in one step. Any other change is a run of length 1. Returns 0 if
+/// `changes` is empty.
 [[nodiscard]] inline std::size_t run_length(std::span<const Change> changes) noexcept {
   if (changes.empty()) return 0;
   std::size_t length = 1;
@@ -54,7 +54,7 @@ struct Change {
   return length;
 }
 
-/// Takes the run at the front of `rest` off it. REQUIRES: !rest.empty().
+/// Removes the first run from `rest` and returns it. REQUIRES: !rest.empty().
 [[nodiscard]] inline std::span<const Change> take_run(std::span<const Change>& rest) noexcept {
   assert(!rest.empty());
   const auto run = rest.first(run_length(rest));

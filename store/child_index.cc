@@ -32,7 +32,7 @@ IndexBlock* construct(void* memory, std::size_t chunk) noexcept {
   return block;
 }
 
-/// Copies maps, entries and links of `from` into the empty `to`, which has room for them.
+/// Copies the bitmaps, entries and links of `from` into `to`, which must be empty and large enough.
 void copy_content(IndexBlock& from, IndexBlock& to, unsigned level) noexcept {
   to.entries = from.entries;
   to.deeper = from.deeper;
@@ -44,7 +44,7 @@ void copy_content(IndexBlock& from, IndexBlock& to, unsigned level) noexcept {
   }
 }
 
-/// Makes the block at `link` this version's alone.
+/// Replaces the block at `link` with a private copy if it is shared.
 void own(IndexBlock*& link, unsigned level, Allocator& allocator) {
   IndexBlock& shared = *link;
   if (shared.references == 1) return;
@@ -60,7 +60,7 @@ void own(IndexBlock*& link, unsigned level, Allocator& allocator) {
   link = block;
 }
 
-/// Replaces the owned block at `link` by one with other room, taken from `memory`.
+/// Moves the unshared block at `link` into `memory`, which has a different size.
 void move_content(IndexBlock*& link, void* memory, std::size_t chunk, unsigned level,
                   Allocator& allocator) noexcept {
   IndexBlock* block = construct(memory, chunk);
@@ -73,7 +73,7 @@ std::size_t roomy_chunk(std::size_t entries, std::size_t deeper) noexcept {
   return chunk_size(need(entries + entries / 8, deeper));
 }
 
-/// Makes room in an owned block; it may move.
+/// Grows an unshared block if necessary. The block may move.
 void make_room(IndexBlock*& link, std::size_t entries, std::size_t deeper, unsigned level,
                Allocator& allocator) {
   if (fits(*link, entries, deeper)) return;
@@ -90,7 +90,7 @@ bool try_make_room(IndexBlock*& link, std::size_t entries, std::size_t deeper, u
   return true;
 }
 
-/// Gives memory back once less than half of a bigger block is in use; not worth failing for.
+/// Shrinks a large block that is at most half full. Allocation failure is ignored.
 void shrink(IndexBlock*& link, unsigned level, Allocator& allocator) noexcept {
   const std::size_t least = chunk_size(need(entry_count(*link, level), count_bits(link->deeper)));
   if (chunk_of(*link) < 128 || least * 2 > chunk_of(*link)) return;
@@ -98,7 +98,7 @@ void shrink(IndexBlock*& link, unsigned level, Allocator& allocator) noexcept {
   if (memory != nullptr) move_content(link, memory, least, level, allocator);
 }
 
-// The following change owned blocks that have the room.
+// The following functions require an unshared block with sufficient capacity.
 
 void insert_entry(IndexBlock& block, std::size_t at, std::size_t entries,
                   const IndexEntry& entry) noexcept {
@@ -125,7 +125,7 @@ void erase_link(IndexBlock& block, std::uint32_t bit) noexcept {
   block.deeper &= ~bit;
 }
 
-/// Where `name` stands, or would stand, in a block of equal hashes.
+/// Returns the position of `name` in a collision block, or the position at which to insert it.
 std::size_t collision_place(IndexBlock& block, std::string_view name) noexcept {
   IndexEntry* end = block.entry(block.entries);
   return static_cast<std::size_t>(
@@ -136,7 +136,8 @@ std::size_t collision_place(IndexBlock& block, std::string_view name) noexcept {
       block.entry(0));
 }
 
-/// Blocks for two entries that share all digits above `level`.
+/// Builds the sub-trie for two entries whose hashes have the same digits at all levels before
+/// `level`.
 IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level,
                       Allocator& allocator) {
   const std::uint32_t hash_a = TreeImpl::hash(*a.node);
@@ -144,7 +145,7 @@ IndexBlock* make_pair(const IndexEntry& a, const IndexEntry& b, unsigned level,
   unsigned last = level;
   while (last < kIndexLevels && digit_bit(hash_a, last) == digit_bit(hash_b, last)) ++last;
 
-  // All memory first: the chain has a block per level.
+  // Allocate the whole chain, one block per level, before linking anything.
   std::array<IndexBlock*, kIndexLevels + 1> chain{};
   for (unsigned i = level; i <= last; ++i) {
     const std::size_t chunk = i == last ? chunk_size(need(2, 0)) : chunk_size(need(0, 1));
@@ -246,7 +247,7 @@ void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator) {
       (*link)->entries |= bit;
       return;
     }
-    // Another name has these digits: both go one level down.
+    // The slot is occupied by another name, so move both entries into a sub-block.
     IndexBlock& block = **link;
     const std::size_t at = place(block.entries, bit);
     IndexBlock* pair = make_pair(*block.entry(at), entry, level + 1, allocator);
@@ -277,7 +278,7 @@ void index_remove(IndexBlock*& root, const ChildName& name, Allocator& allocator
     erase_entry(block, place(block.entries, bit), entries);
     block.entries &= ~bit;
   }
-  // A block left with one entry goes, and the entry moves up.
+  // Free sub-blocks that have at most one entry left, and move that entry into the parent.
   for (; level > 0; --level) {
     IndexBlock* child = *way[level];
     const std::size_t left = entry_count(*child, level);

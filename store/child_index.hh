@@ -1,9 +1,10 @@
-// The index of a large child set: a hash array mapped trie (Bagwell; Steindorfer's CHAMP layout)
-// from names to children, five bits of the name's hash per level. Names whose whole hashes are
-// equal share a block sorted by name, so that names chosen to collide cost a binary search.
+// The name index of a large child set: a hash array mapped trie (Bagwell, with Steindorfer's CHAMP
+// layout). Each level consumes one digit of the name's hash, kIndexBits bits wide. Names with
+// identical hashes share a collision block that is sorted by name, so deliberate collisions only
+// cost a binary search.
 //
-// Blocks are shared by reference counts and copied when a shared one must change. Its depth is
-// bounded by the hash's length (kIndexLevels + 1).
+// Blocks are reference-counted and copied on write; see child_set.hh for the term "unshare". The
+// length of the hash limits the depth to kIndexLevels + 1.
 #pragma once
 
 #include <bit>
@@ -16,18 +17,18 @@ namespace vxs::store {
 
 struct IndexEntry {
   Node* node = nullptr;
-  std::uint64_t number = 0;  ///< place in the creation order
+  std::uint64_t number = 0;  ///< creation number (see child_order.hh)
 };
 
 inline constexpr unsigned kIndexBits = 4;
 inline constexpr unsigned kIndexLevels = (32 + kIndexBits - 1) / kIndexBits;
 
-/// Entries grow from the front of the block, pointers to deeper blocks from its end. At level
-/// kIndexLevels `entries` is the number of entries, not a map.
+/// A trie node. Entries grow from the start of the block and pointers to sub-blocks from its end.
+/// In a collision block (level kIndexLevels), `entries` is a count instead of a bitmap.
 struct IndexBlock {
   std::uint32_t references = 1;
-  std::uint32_t entries = 0;  ///< map of the digits with an entry
-  std::uint32_t deeper = 0;   ///< map of the digits with a deeper block
+  std::uint32_t entries = 0;  ///< bitmap of the digits that have an entry
+  std::uint32_t deeper = 0;   ///< bitmap of the digits that have a sub-block
   std::uint32_t units = 0;
 
   [[nodiscard]] IndexEntry* entry(std::size_t i) noexcept {
@@ -39,7 +40,8 @@ struct IndexBlock {
   }
 };
 
-/// std::popcount without the instruction is a call; most distributions build without it.
+/// Like std::popcount, which compiles to a function call unless the POPCNT instruction is enabled.
+/// Most distributions do not enable it.
 [[nodiscard]] constexpr unsigned count_bits(std::uint32_t map) noexcept {
 #ifdef __POPCNT__
   return static_cast<unsigned>(std::popcount(map));
@@ -50,20 +52,24 @@ struct IndexBlock {
 #endif
 }
 
-/// The entry for `name`, nullptr if there is none. Any thread may call it: it reads no reference
-/// count.
+/// Returns the entry for `name`, or nullptr. Safe on reader threads because it does not access
+/// reference counts.
 [[nodiscard]] IndexEntry* index_find(IndexBlock* root, const ChildName& name) noexcept;
-/// The same for the owner thread; clears `unique` if a block on the way is shared.
+/// Like index_find(), but sets `unique` to false if any block on the path is shared. Owner thread
+/// only.
 [[nodiscard]] IndexEntry* index_find_unique(IndexBlock* root, const ChildName& name,
                                             bool& unique) noexcept;
-/// The same, with the way to it owned. REQUIRES: it exists, and `root`'s place is owned.
+/// Like index_find(), but unshares the path to the entry. REQUIRES: the entry exists, and the block
+/// that contains `root` is not shared.
 [[nodiscard]] IndexEntry* index_own(IndexBlock*& root, const ChildName& name, Allocator& allocator);
-/// Adds an entry. REQUIRES: none has its name. Nothing changes if it throws std::bad_alloc.
+/// Adds an entry. REQUIRES: no entry has the same name. If this throws std::bad_alloc, the contents
+/// are unchanged.
 void index_insert(IndexBlock*& root, IndexEntry entry, Allocator& allocator);
-/// Takes the entry for `name` out; its node's reference becomes the caller's. The way to it must be
-/// owned: by index_own() or index_insert(), with no change since. REQUIRES: it exists.
+/// Removes the entry for `name` and transfers its node reference to the caller. REQUIRES: the entry
+/// exists, and the last modification was an index_unshare() or index_insert() that unshared the
+/// path to it.
 void index_remove(IndexBlock*& root, const ChildName& name, Allocator& allocator) noexcept;
-/// One reference to the block (may be nullptr) goes.
+/// Releases one reference to `root`, which may be nullptr.
 void index_drop(IndexBlock* root, Reaper& reaper, unsigned level = 0) noexcept;
 
 template <typename Visit>

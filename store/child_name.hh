@@ -1,5 +1,5 @@
-// A path component as the tree looks it up: its length, its hash and its first
-// word, found in one pass over the path.
+// A path component prepared for lookup. Its length, hash and first eight bytes are computed in a
+// single pass over the path.
 #pragma once
 
 #include <bit>
@@ -10,7 +10,7 @@
 
 namespace vxs::store {
 
-/// The bits of a name's hash that are used; tests use few, to meet collisions everywhere.
+/// Number of hash bits used. Tests reduce it to provoke collisions.
 #ifndef VXS_TREE_HASH_BITS
 #define VXS_TREE_HASH_BITS 32
 #endif
@@ -23,11 +23,12 @@ struct ChildName {
 
   [[nodiscard]] std::string_view view() const noexcept { return {data, size}; }
 
-  /// The component that starts at `text[from]` and ends before the next '/' or at the end of
-  /// `text`. Every byte of it is looked at once, eight at a time.
+  /// Parses the component that starts at `text[from]` and ends at the next '/' or the end of
+  /// `text`. Reads the component once, eight bytes at a time.
   [[nodiscard, gnu::always_inline]] static ChildName scan(std::string_view text,
                                                           std::size_t from) noexcept;
-  /// A whole name. If `name` has a '/', no child can have it; size then differs from name.size().
+  /// Parses a single name. If `name` contains a '/', it is not a valid child name and the result's
+  /// size differs from name.size().
   [[nodiscard]] static ChildName whole(std::string_view name) noexcept { return scan(name, 0); }
 };
 
@@ -44,7 +45,8 @@ inline std::uint64_t load_word(const char* bytes) noexcept {
   return little_endian(word);
 }
 
-/// The first `size` < 8 bytes at `bytes`; `before` more bytes may be read in front of them.
+/// Loads `size` bytes, where size < 8, into a word. It is safe to read `before` bytes preceding
+/// `bytes`.
 inline std::uint64_t load_tail(const char* bytes, std::size_t size, std::size_t before) noexcept {
   if (size == 0) return 0;
   if (before + size >= 8) return load_word(bytes + size - 8) >> (8 * (8 - size));
@@ -75,7 +77,7 @@ inline ChildName ChildName::scan(std::string_view text, std::size_t from) noexce
     const std::size_t rest = left - at;
     const std::uint64_t word = rest >= 8 ? detail::load_word(name.data + at)
                                          : detail::load_tail(name.data + at, rest, from + at);
-    // The lowest set bit marks the first '/' (bits above it may be wrong).
+    // The lowest set bit marks the first '/'. Higher bits may be false positives.
     const std::uint64_t x = word ^ kSlashes;
     const std::uint64_t found = (x - kLow) & ~x & kHigh;
     std::size_t taken = rest < 8 ? rest : 8;

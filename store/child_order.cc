@@ -8,10 +8,10 @@
 namespace vxs::store {
 namespace {
 
-/// More levels than any tree has that fits into memory: blocks are at least a quarter full but for
-/// a few.
+/// Exceeds the height of any tree that fits in memory, because almost all blocks are at least a
+/// quarter full.
 constexpr std::size_t kMostLevels = 32;
-/// A block this empty looks for a neighbour to join.
+/// A block with at most this many items is merged with a neighbour if possible.
 constexpr std::size_t kSparse = kOrderFanout / 3;
 constexpr std::size_t kJoined = kOrderFanout * 3 / 4;
 constexpr std::size_t kInnerChunk = chunk_size(sizeof(OrderInner));
@@ -51,7 +51,8 @@ void copy_content(const OrderInner& from, OrderInner& to) noexcept {
   std::memcpy(to.children, from.children, from.count * sizeof from.children[0]);
 }
 
-/// Makes the block at `link` this version's alone; false if there is no memory.
+/// Replaces the block at `link` with a private copy if it is shared. Returns false if allocation
+/// fails.
 bool try_own(OrderBlock*& link, Allocator& allocator) noexcept {
   OrderBlock& shared = *link;
   if (shared.references == 1) return true;
@@ -86,14 +87,14 @@ std::uint64_t first_below(OrderBlock& block) noexcept {
   return block.level == 0 ? leaf_of(block).numbers[0] : inner_of(block).firsts[0];
 }
 
-/// The child of `inner` whose numbers include `number` if any does.
+/// Returns the index of the child whose key range covers `number`.
 std::size_t child_for(const OrderInner& inner, std::uint64_t number) noexcept {
   std::size_t i = 1;
   while (i < inner.count && inner.firsts[i] <= number) ++i;
   return i - 1;
 }
 
-/// Moves an owned leaf to a block with room for `names` bytes.
+/// Moves an unshared leaf to a block with capacity for `name_bytes` bytes of names.
 bool try_resize(OrderBlock*& link, std::size_t names, Allocator& allocator) noexcept {
   const std::size_t chunk = leaf_chunk(names);
   void* memory = allocator.try_allocate(chunk);
@@ -140,8 +141,8 @@ void erase_child(OrderInner& inner, std::size_t at) noexcept {
   --inner.count;
 }
 
-/// Joins children `at` and `at + 1` of `parent` if one of them is sparse and they fit together.
-/// Both stay as they are if there is no memory.
+/// Merges children `pos` and `pos + 1` of `parent` if one of them is sparse and they fit in one
+/// block. Leaves them unmerged if allocation fails.
 void try_join(OrderInner& parent, std::size_t at, Allocator& allocator) noexcept {
   if (at + 1 >= parent.count) return;
   OrderBlock*& left = parent.children[at];
@@ -171,11 +172,12 @@ void try_join(OrderInner& parent, std::size_t at, Allocator& allocator) noexcept
   erase_child(parent, at + 1);
 }
 
-/// Links `leaf` (one name) to the right of everything; `way` are the owned inner blocks of the
-/// right edge, from the root down.
+/// Adds `leaf`, which holds one name, as the rightmost leaf. `path` lists the inner blocks of the
+/// right edge from the root down, all unshared.
 void append_leaf(OrderBlock*& root, OrderBlock* leaf, OrderBlock** const* way, std::size_t depth,
                  Allocator& allocator) {
-  // The new blocks needed: one per full level from below, and a new root if all are full.
+  // Allocate one block for each full level, counting from the bottom, plus a new root if all levels
+  // are full.
   std::size_t full = 0;
   while (full < depth && (*way[depth - 1 - full])->count == kOrderFanout) ++full;
   const std::size_t wanted = full == depth ? full + 1 : full;
@@ -267,7 +269,7 @@ void order_remove(OrderBlock*& root, std::uint64_t number, Allocator& allocator)
     ++depth;
     own(*link, allocator);
   }
-  // From here on nothing throws.
+  // Nothing below this point throws.
   OrderLeaf& leaf = leaf_of(**link);
   const auto* found = std::lower_bound(leaf.numbers, leaf.numbers + leaf.count, number);
   assert(found != leaf.numbers + leaf.count && *found == number);
@@ -291,7 +293,7 @@ void order_remove(OrderBlock*& root, std::uint64_t number, Allocator& allocator)
     OrderBlock* old = root;
     root = old->count == 0 ? nullptr : inner_of(*old).children[0];
     allocator.free(old, chunk_of(*old));
-    // The block below may be another version's too; then it stays as it is.
+    // The new root may be shared with another version, in which case it must not be modified.
     if (root != nullptr && root->references != 1) break;
   }
 }
@@ -310,7 +312,7 @@ bool order_names(const OrderBlock* root, std::string& out, std::size_t offset, s
     const auto& leaf = static_cast<const OrderLeaf&>(*block);
     if (rest >= leaf.used) return true;
     if (leaf.used - rest > limit) {
-      // The names that end within the limit.
+      // Append only the names that end within the limit.
       const auto* last = std::upper_bound(leaf.ends, leaf.ends + leaf.count, rest + limit);
       const std::size_t end = leaf.begin(static_cast<std::size_t>(last - leaf.ends));
       if (end > rest) out.append(leaf.names() + rest, end - rest);
@@ -325,7 +327,7 @@ bool order_names(const OrderBlock* root, std::string& out, std::size_t offset, s
 
 OrderPlace order_find(const OrderBlock* root, std::uint64_t number) noexcept {
   const OrderBlock* block = root;
-  const OrderBlock* next = nullptr;  // the subtree that comes after the one looked into
+  const OrderBlock* next = nullptr;  // the subtree to the right of the one being searched
   while (block != nullptr) {
     while (block->level != 0) {
       const auto& inner = static_cast<const OrderInner&>(*block);
@@ -347,7 +349,7 @@ OrderPlace order_find(const OrderBlock* root, std::uint64_t number) noexcept {
 void order_drop(OrderBlock* root, Reaper& reaper) noexcept {
   if (root == nullptr || --root->references != 0) return;
   if (root->level != 0) {
-    // Bounded: as deep as the B+-tree, a handful of levels.
+    // The recursion is bounded by the height of the B+-tree, which is a few levels.
     for (std::size_t i = 0; i < root->count; ++i) order_drop(inner_of(*root).children[i], reaper);
   }
   reaper.free(root, chunk_of(*root));

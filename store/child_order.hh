@@ -1,9 +1,10 @@
-// The creation order of a large child set: a B+-tree by creation number whose leaves hold the
-// names as DIRECTORY sends them and whose inner blocks hold sums of name bytes, so that a byte
-// offset is found in O(log children) and a page of names is copied, not collected.
+// The creation order of a large child set, stored as a B+-tree keyed by creation number. Leaves
+// hold the names in the wire format of a DIRECTORY reply, and inner blocks hold the total size of
+// the names in each subtree. A byte offset can therefore be found in O(log children), and a page of
+// names is copied in bulk.
 //
-// Names are added at the right edge only and removed anywhere. Blocks are shared by reference
-// counts and copied when a shared one must change.
+// Names are only appended at the right edge, but can be removed anywhere. Blocks are
+// reference-counted and copied on write.
 #pragma once
 
 #include <cstdint>
@@ -15,20 +16,20 @@
 namespace vxs::store {
 
 inline constexpr std::size_t kOrderFanout = 32;
-/// A leaf takes no further name beyond this many bytes of names (a single name may be longer).
+/// Maximum total size of the names in a leaf. A leaf with a single name may exceed it.
 inline constexpr std::size_t kOrderLeafBytes = 2048;
 
 struct OrderBlock {
   std::uint32_t references = 1;
   std::uint16_t count = 0;
-  std::uint16_t level = 0;  ///< 0: a leaf
+  std::uint16_t level = 0;  ///< 0 for a leaf
 };
 
 struct OrderLeaf : OrderBlock {
   std::uint32_t units = 0;
-  std::uint32_t used = 0;               ///< bytes of names, NULs included
-  std::uint64_t numbers[kOrderFanout];  ///< ascending
-  std::uint32_t ends[kOrderFanout];     ///< where each name ends, after its NUL
+  std::uint32_t used = 0;               ///< total size of the names, including NULs
+  std::uint64_t numbers[kOrderFanout];  ///< creation numbers, ascending
+  std::uint32_t ends[kOrderFanout];     ///< offset just past each name's NUL
   [[nodiscard]] char* names() noexcept { return reinterpret_cast<char*>(this + 1); }
   [[nodiscard]] const char* names() const noexcept {
     return reinterpret_cast<const char*>(this + 1);
@@ -40,30 +41,31 @@ struct OrderLeaf : OrderBlock {
 };
 
 struct OrderInner : OrderBlock {
-  /// No number below child i is smaller than firsts[i], none below child i-1 as great.
+  /// Separator keys: all numbers in subtree i are >= keys[i], and all numbers in subtree i - 1 are
+  /// smaller.
   std::uint64_t firsts[kOrderFanout];
-  std::uint64_t bytes[kOrderFanout];  ///< of names below
+  std::uint64_t bytes[kOrderFanout];  ///< total size of the names in each subtree
   OrderBlock* children[kOrderFanout];
 };
 
-/// Appends a name under a number greater than all before. Nothing changes if it throws
-/// std::bad_alloc.
+/// Appends a name. `number` must be greater than all previous numbers. If this throws
+/// std::bad_alloc, the contents are unchanged.
 void order_append(OrderBlock*& root, std::uint64_t number, std::string_view name,
                   Allocator& allocator);
-/// Takes the name with this number out. REQUIRES: it exists. If it throws std::bad_alloc, no
-/// content has changed.
+/// Removes the name with this number. REQUIRES: it exists. If this throws std::bad_alloc, the
+/// contents are unchanged.
 void order_remove(OrderBlock*& root, std::uint64_t number, Allocator& allocator);
-/// As Node::append_child_names.
+/// See Node::append_child_names().
 bool order_names(const OrderBlock* root, std::string& out, std::size_t offset, std::size_t limit);
 
 struct OrderPlace {
-  const OrderLeaf* leaf = nullptr;  ///< nullptr: none
+  const OrderLeaf* leaf = nullptr;  ///< nullptr if there is no such name
   std::uint32_t index = 0;
 };
-/// The first name whose number is at least `number`.
+/// Returns the position of the first name whose number is at least `number`.
 [[nodiscard]] OrderPlace order_find(const OrderBlock* root, std::uint64_t number) noexcept;
 
-/// One reference to the block (may be nullptr) goes.
+/// Releases one reference to `root`, which may be nullptr.
 void order_drop(OrderBlock* root, Reaper& reaper) noexcept;
 
 }  // namespace vxs::store

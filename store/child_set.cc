@@ -14,7 +14,7 @@ namespace {
 constexpr std::size_t small_chunk(std::size_t capacity) noexcept {
   return chunk_size(sizeof(SmallSet) + capacity * (sizeof(std::uint32_t) + sizeof(Node*)));
 }
-/// 2, 6, 10, … fill a chunk exactly.
+/// Rounds up to 2, 6, 10, …, the capacities that fill a chunk exactly.
 constexpr std::size_t capacity_for(std::size_t count) noexcept {
   return count <= 2 ? 2 : 2 + (count - 2 + 3) / 4 * 4;
 }
@@ -33,7 +33,7 @@ SmallSet* construct_small(void* memory, std::size_t capacity) noexcept {
   return set;
 }
 
-/// Copies count, sums and arrays into a set with at least the same capacity.
+/// Copies the contents of `from` into `to`, which must have sufficient capacity.
 void copy_content(SmallSet& from, SmallSet& to) noexcept {
   to.count = from.count;
   to.names_bytes = from.names_bytes;
@@ -41,7 +41,7 @@ void copy_content(SmallSet& from, SmallSet& to) noexcept {
   std::memcpy(static_cast<void*>(to.children()), from.children(), from.count * sizeof(Node*));
 }
 
-/// Gives `link` a small set of its own with room for `count` children.
+/// Ensures that the small set at `link` is unshared and has capacity for `count` children.
 void own_small(ChildSet*& link, std::size_t count, Allocator& allocator) {
   SmallSet& old = small(*link);
   const bool shared = old.references != 1;
@@ -78,7 +78,7 @@ void append_small(SmallSet& set, Node* child) noexcept {
   ++set.count;
 }
 
-/// Keeps `structure_bytes` while the blocks of a large set change.
+/// Updates `structure_bytes` with the memory allocated and freed during this object's lifetime.
 class StructureMeter {
  public:
   StructureMeter(LargeSet& set, Allocator& allocator) noexcept
@@ -93,7 +93,7 @@ class StructureMeter {
   std::size_t before_;
 };
 
-/// Strong; `child`'s reference is taken over on success.
+/// Takes over the reference to `child` on success. Provides the strong exception guarantee.
 void insert_large(LargeSet& set, Node* child, Allocator& allocator) {
   const StructureMeter meter(set, allocator);
   const std::uint64_t number = set.next_number;
@@ -109,7 +109,7 @@ void insert_large(LargeSet& set, Node* child, Allocator& allocator) {
   set.names_bytes += child->name().size() + 1;
 }
 
-/// The large form of the small set at `link` and one child more.
+/// Converts the small set at `link` to a large set and appends `child`.
 void promote(ChildSet*& link, Node* child, Allocator& allocator) {
   SmallSet& old = small(*link);
   auto* set = new (allocator.allocate(kLargeChunk)) LargeSet;
@@ -133,7 +133,7 @@ void promote(ChildSet*& link, Node* child, Allocator& allocator) {
   link = set;
 }
 
-/// Makes a large set with few children small; it stays as it is if there is no memory.
+/// Converts a large set with few children to a small set. Does nothing if allocation fails.
 void demote(ChildSet*& link, Allocator& allocator) noexcept {
   LargeSet& old = large(*link);
   const std::size_t capacity = capacity_for(old.large_count);
@@ -179,7 +179,7 @@ Node* remove_small(ChildSet*& link, const ChildName& name, Allocator& allocator)
     allocator.free(&set, chunk_of(set));
     link = nullptr;
   } else if (capacity_for(set.count) + 8 <= set.capacity) {
-    // Gives memory back; not worth failing for.
+    // Shrink the block. Allocation failure is ignored.
     const std::size_t capacity = capacity_for(set.count);
     void* memory = allocator.try_allocate(small_chunk(capacity));
     if (memory != nullptr) {

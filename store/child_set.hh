@@ -1,11 +1,13 @@
-// The children of one node. Up to kSmallMost of them are one block: an array of name hashes and
-// one of pointers, in creation order. More are two persistent trees: an index by name hash
-// (child_index.hh) and the order of creation (child_order.hh).
-// Internal to store/tree*.cc and store/child_*.cc.
+// The children of one node. Internal to store/tree*.cc and store/child_*.cc.
 //
-// A set is shared between versions by a reference count, and so is every block inside. "Own" means:
-// make the way to something this version's alone, by copying what is shared; that changes no
-// content. The functions that change a set REQUIRE that the node whose `link` it is has been owned.
+// A small set, of up to kMaxSmallCount children, is a single block with an array of name hashes and
+// an array of pointers, both in creation order. A large set consists of two persistent trees: an
+// index by name hash (child_index.hh) and the creation order (child_order.hh).
+//
+// Sets and their blocks are reference-counted and shared between versions. To "unshare" an object
+// means to copy every shared block on the path to it, so that only the current version references
+// that path. Unsharing does not change the contents. All functions that modify a set REQUIRE that
+// the node containing `link` has been unshared.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +22,8 @@ namespace vxs::store {
 
 struct OrderBlock;
 
-/// A set becomes large when it grows beyond kSmallMost, and small again at kLargeLeast.
+/// A set becomes large when it grows beyond kMaxSmallCount children, and small again when it
+/// shrinks to kDemoteCount.
 inline constexpr std::size_t kSmallMost = 30;
 inline constexpr std::size_t kLargeLeast = 16;
 
@@ -29,12 +32,12 @@ enum class ChildForm : std::uint8_t { kSmall, kLarge };
 struct ChildSet {
   std::uint32_t references = 1;
   ChildForm form = ChildForm::kSmall;
-  std::uint8_t capacity = 0;  ///< kSmall
-  std::uint16_t count = 0;    ///< kSmall
+  std::uint8_t capacity = 0;  ///< kSmall only
+  std::uint16_t count = 0;    ///< kSmall only
   std::uint64_t names_bytes = 0;
 };
 
-/// hashes[capacity], then children[capacity] follow.
+/// The header is followed in memory by hashes[capacity] and children[capacity].
 struct SmallSet : ChildSet {
   [[nodiscard]] std::uint32_t* hashes() noexcept {
     return reinterpret_cast<std::uint32_t*>(this + 1);
@@ -45,7 +48,7 @@ struct SmallSet : ChildSet {
 struct LargeSet : ChildSet {
   std::uint64_t large_count = 0;
   std::uint64_t next_number = 0;      ///< the creation number of the next child
-  std::uint64_t structure_bytes = 0;  ///< of all blocks of the two trees
+  std::uint64_t structure_bytes = 0;  ///< total size of the blocks of both trees
   IndexBlock* index = nullptr;
   OrderBlock* order = nullptr;
 };
@@ -56,7 +59,7 @@ struct LargeSet : ChildSet {
                                         : static_cast<const LargeSet*>(set)->large_count;
 }
 
-/// Where the child called `name` is in a small set, its count if there is none.
+/// Returns the index of the child called `name`, or set.count if there is no such child.
 [[nodiscard, gnu::always_inline]] inline std::size_t small_place(SmallSet& set,
                                                                  const ChildName& name) noexcept {
   const std::uint32_t* hashes = set.hashes();
@@ -68,38 +71,38 @@ struct LargeSet : ChildSet {
 }
 [[nodiscard]] Node* large_find(const LargeSet& set, const ChildName& name) noexcept;
 
-/// The child called `name`, nullptr if there is none (or no set). Inline: every step of every
-/// look-up.
+/// Returns the child called `name`, or nullptr. `set` may be nullptr. Always inlined, because it
+/// runs for every component of every lookup.
 [[nodiscard, gnu::always_inline]] inline Node* child_find(const ChildSet* set,
                                                           const ChildName& name) noexcept {
   if (set == nullptr) return nullptr;
   if (set->form == ChildForm::kLarge) {
     return large_find(*static_cast<const LargeSet*>(set), name);
   }
-  SmallSet& found_in = static_cast<SmallSet&>(const_cast<ChildSet&>(*set));  // read, not changed
+  SmallSet& found_in = static_cast<SmallSet&>(const_cast<ChildSet&>(*set));  // not modified
   const std::size_t at = small_place(found_in, name);
   return at == set->count ? nullptr : found_in.children()[at];
 }
 
-/// Where the pointer to the child called `name` is, owned; nullptr if there is no such child (or no
-/// set).
+/// Unshares the path to the child called `name` and returns the slot that points to it. Returns
+/// nullptr if there is no such child. `link` may be nullptr.
 [[nodiscard]] Node** child_own(ChildSet*& link, const ChildName& name, Allocator& allocator);
 
-/// Adds `child` (its only reference) as the newest. REQUIRES: no child has its name. If this throws
-/// std::bad_alloc, nothing has changed and `child` is still the caller's.
+/// Appends `child` and takes over its only reference. REQUIRES: no child has the same name. If this
+/// throws std::bad_alloc, the contents are unchanged and the caller still owns `child`.
 void child_insert(ChildSet*& link, Node* child, Allocator& allocator);
 
-/// Takes the child called `name` out and returns it with its reference. REQUIRES: it exists. If
-/// this throws std::bad_alloc, no content has changed.
+/// Removes the child called `name` and transfers its reference to the caller. REQUIRES: the child
+/// exists. If this throws std::bad_alloc, the contents are unchanged.
 [[nodiscard]] Node* child_remove(ChildSet*& link, const ChildName& name, Allocator& allocator);
 
-/// See Node::append_child_names.
+/// See Node::append_child_names().
 bool child_names(const ChildSet* set, std::string& out, std::size_t offset, std::size_t limit);
 
-/// Bytes of the set's own blocks (the children's not included).
+/// Returns the heap usage of the set's blocks in bytes, excluding the child nodes.
 [[nodiscard]] std::size_t child_set_bytes(const ChildSet& set) noexcept;
 
-/// Calls visit(Node&) for each child, in any order.
+/// Calls visit(Node&) for each child, in unspecified order.
 template <typename Visit>
 void child_for_each(ChildSet* set, const Visit& visit) {
   if (set == nullptr) return;
@@ -114,7 +117,7 @@ void child_for_each(ChildSet* set, const Visit& visit) {
 inline void child_set_reference(ChildSet* set) noexcept {
   if (set != nullptr) ++set->references;
 }
-/// One reference to the set (may be nullptr) goes.
+/// Releases one reference to `set`, which may be nullptr.
 void child_set_drop(ChildSet* set, Reaper& reaper) noexcept;
 
 }  // namespace vxs::store

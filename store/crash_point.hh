@@ -1,13 +1,14 @@
-// A named place in the program at which tests end the process (docs/crash-points.md has them all).
+// Named points at which tests can crash the process. They are listed in docs/crash-points.md.
 //
-// A crash point costs one instruction that does nothing, so the tested program is the shipped one.
-// Its address and name are in a section that is never loaded. A test writes a breakpoint over the
-// instruction in the running process. SIGTRAP then ends the process as SIGKILL would: no
-// instruction of ours runs any more (tests/crash/kept/crash_points.hh).
+// A crash point is a single nop instruction, so tests run the same binary that is shipped. Its
+// address and name are stored in an ELF section that is not loaded. A test replaces the nop with a
+// breakpoint in the running process. SIGTRAP then terminates the process as SIGKILL would, without
+// running any more of its code (tests/crash/kept/crash_points.hh).
 #pragma once
 
 #if defined(__x86_64__) || defined(__aarch64__)
-/// `name`: a literal of small letters and dashes. Every store before it is done, none after it.
+/// `name` is a string literal of lower-case letters and hyphens. The macro is a compiler barrier:
+/// all earlier memory writes are executed before it, and no later ones.
 #define VXS_CRASH_POINT(name)                             \
   asm volatile(                                           \
       "990: nop\n"                                        \

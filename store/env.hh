@@ -1,9 +1,10 @@
-// The narrow door to the disk (after LevelDB's Env): everything the store writes
-// goes through here, so that a fault-injecting twin (tests/store/fault_env.hh) can
-// fail, tear, delay and forget writes and cut the power.
+// The store's file system interface, modelled on LevelDB's Env. All writes go through it, so that a
+// fault-injecting implementation (tests/store/fault_env.hh) can fail, tear, delay or lose writes
+// and simulate a power failure.
 //
-// Thread-safe: journal, checkpoint and history threads call it concurrently.
-// Every function returns a host errno value on failure, never throws but std::bad_alloc.
+// Implementations are thread-safe: the journal, checkpoint and history threads call them
+// concurrently. Failures are returned as an IoError with a host errno value. The only exception
+// thrown is std::bad_alloc.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +19,7 @@
 
 namespace vxs::store {
 
-/// A failed system call: the errno, what was tried and on which path.
+/// A failed system call: its errno, and a message with the operation and path.
 struct IoError {
   int code = 0;
   std::string what;  ///< e.g. "fsync /var/lib/vxenstored/…: No space left on device"
@@ -27,87 +28,91 @@ struct IoError {
 template <typename T>
 using IoResult = tl::expected<T, IoError>;
 
-/// An IoError that says "<action> <path>: <strerror(code)>".
+/// Returns an IoError with the message "<action> <path>: <strerror(code)>".
 [[nodiscard]] IoError make_io_error(int code, std::string_view action, std::string_view path);
 
-/// An open file for writing at given offsets. Closed by the destructor.
+/// An open file with positional reads and writes. The destructor closes it.
 class EnvFile {
  public:
   virtual ~EnvFile() = default;
-  /// Writes all of `data` at `offset` (retries short writes and EINTR).
+  /// Writes all of `data` at `offset`, retrying after short writes and EINTR.
   [[nodiscard]] virtual IoResult<void> write_at(std::uint64_t offset, std::string_view data) = 0;
-  /// Reads up to `size` bytes at `offset` into `out` (resized); fewer only at end of file.
+  /// Reads `size` bytes at `offset` into `out`, which is resized. Reads fewer bytes only at the end
+  /// of the file.
   [[nodiscard]] virtual IoResult<void> read_at(std::uint64_t offset, std::size_t size,
                                                std::string& out) = 0;
-  /// fdatasync. After a failure nothing may be assumed of what was written before (fsyncgate).
+  /// Calls fdatasync(). After a failure, the state of all previously written data is unknown
+  /// ("fsyncgate").
   [[nodiscard]] virtual IoResult<void> sync() = 0;
-  /// Reserves real blocks for [0, size) and extends the file (posix_fallocate): later writes in
-  /// that range cannot fail with ENOSPC.
+  /// Allocates disk blocks for [0, size), extending the file if necessary (posix_fallocate), so
+  /// that later writes in that range cannot fail with ENOSPC.
   [[nodiscard]] virtual IoResult<void> preallocate(std::uint64_t size) = 0;
-  /// Cuts the file to `size` bytes; its blocks beyond are freed.
+  /// Truncates the file to `size` bytes and frees the blocks beyond that.
   [[nodiscard]] virtual IoResult<void> truncate(std::uint64_t size) = 0;
   [[nodiscard]] virtual IoResult<std::uint64_t> size() = 0;
 };
 
-/// A preallocated file mapped shared and writable, for segments on tmpfs, or anonymous
-/// memory. The memory is real (preallocated), so a store to it cannot fault.
+/// Either a shared, writable mapping of a file, used for segments on tmpfs, or anonymous memory.
+/// The memory is preallocated, so writing to it cannot fault.
 class EnvMapping {
  public:
   virtual ~EnvMapping() = default;
   [[nodiscard]] virtual std::span<std::byte> bytes() noexcept = 0;
 };
 
-/// Bytes of a file system. These are of one that does not say.
+/// The size of a file system in bytes. The default values mean that the size is unknown.
 struct Space {
-  std::uint64_t free = ~std::uint64_t{0};  ///< for programs without privileges
+  std::uint64_t free = ~std::uint64_t{0};  ///< available to unprivileged processes
   std::uint64_t total = 0;
 };
 
 class Env {
  public:
   virtual ~Env() = default;
-  /// Creates (O_EXCL, 0600) a file for writing.
+  /// Creates a new file (O_EXCL, mode 0600) for writing.
   [[nodiscard]] virtual IoResult<std::unique_ptr<EnvFile>> create_file(const std::string& path) = 0;
-  /// Opens an existing file; `writable` as said.
+  /// Opens an existing file, read-only unless `writable` is set.
   [[nodiscard]] virtual IoResult<std::unique_ptr<EnvFile>> open_file(const std::string& path,
                                                                      bool writable) = 0;
-  /// Creates (O_EXCL, 0600), preallocates and maps a file of `size` bytes, all zero. On failure
-  /// no file is left.
+  /// Creates (O_EXCL, mode 0600), preallocates and maps a zero-filled file of `size` bytes. Leaves
+  /// no file behind on failure.
   [[nodiscard]] virtual IoResult<std::unique_ptr<EnvMapping>> create_mapping(
       const std::string& path, std::size_t size) = 0;
-  /// `size` bytes of zeroed memory without a file, gone with the process.
+  /// Maps `size` bytes of zero-filled anonymous memory, which is lost when the process exits.
   [[nodiscard]] virtual IoResult<std::unique_ptr<EnvMapping>> create_anonymous(
       std::size_t size) = 0;
   [[nodiscard]] virtual IoResult<std::string> read_file(const std::string& path) = 0;
   [[nodiscard]] virtual IoResult<void> rename_file(const std::string& from,
                                                    const std::string& to) = 0;
   [[nodiscard]] virtual IoResult<void> remove_file(const std::string& path) = 0;
-  /// Names in a directory, without "." and "..", unordered.
+  /// Returns the names in a directory, excluding "." and "..", in unspecified order.
   [[nodiscard]] virtual IoResult<std::vector<std::string>> list_directory(
       const std::string& path) = 0;
-  /// Makes `path` a symbolic link to `target`, which need not be there yet.
+  /// Creates `path` as a symbolic link to `target`, which need not exist yet.
   [[nodiscard]] virtual IoResult<void> link_file(const std::string& target,
                                                  const std::string& path);
-  /// What a symbolic link names; empty: `path` is none.
+  /// Returns the target of a symbolic link, or an empty string if `path` is not a link.
   [[nodiscard]] virtual std::string link_target(const std::string& /*path*/) { return {}; }
-  /// mkdir -p with mode 0700 for what is missing; the names of what it made are synced.
+  /// Like mkdir -p, with mode 0700. Syncs the parent of each directory that it creates.
   [[nodiscard]] virtual IoResult<void> make_directories(const std::string& path) = 0;
-  /// fsync of a directory, after creating, renaming or removing names in it.
+  /// Calls fsync() on a directory. Use it after creating, renaming or removing entries.
   [[nodiscard]] virtual IoResult<void> sync_directory(const std::string& path) = 0;
   [[nodiscard]] virtual bool exists(const std::string& path) = 0;
-  /// True where stores to a mapping never block on writeback: tmpfs, ramfs, hugetlbfs.
+  /// Returns true for tmpfs, ramfs and hugetlbfs, where writes to a mapping never block on
+  /// writeback.
   [[nodiscard]] virtual bool is_memory_file_system(const std::string& path) = 0;
-  /// Of the file system that holds `path`, now.
+  /// Returns the current free and total space of the file system that contains `path`.
   [[nodiscard]] virtual Space space(const std::string& path) = 0;
-  /// 64 unpredictable bits (getrandom): the nonces of segments. A test's twin counts instead.
+  /// Returns 64 unpredictable bits (getrandom), used for segment nonces. The test implementation
+  /// returns a counter.
   [[nodiscard]] virtual std::uint64_t random_bits() = 0;
 };
 
-/// Writes and syncs a file in the place of what a failure may have left there. If it cannot be
-/// written whole, nothing is left.
+/// Writes and syncs a file, first removing any file left at `path` by an earlier failure. Removes
+/// the new file if it cannot be written completely.
 [[nodiscard]] IoResult<void> write_file(Env& env, const std::string& path, std::string_view bytes);
 
-/// The real one. Stateless; one per process suffices.
+/// Returns the production Env. It is stateless, so one instance per process is enough.
 [[nodiscard]] std::unique_ptr<Env> make_posix_env();
 
 }  // namespace vxs::store

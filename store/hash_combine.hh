@@ -1,5 +1,6 @@
-// The hash by which two processes compare their states. It is fast, the same on all machines of one
-// byte order, and protects against accidents only: no guest gains by a collision.
+// The hash that two processes use to compare their states. It is fast and gives the same result on
+// all machines with the same byte order. It is not cryptographic and only detects accidental
+// differences; a guest gains nothing from a collision.
 #pragma once
 
 #include <cstdint>

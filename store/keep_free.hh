@@ -1,5 +1,5 @@
-// An Env that leaves room on the disk for others. History grows, and other programs must not meet a
-// full disk because of it.
+// An Env wrapper that maintains a minimum of free disk space, so that the growing history cannot
+// fill the disk for other programs.
 #pragma once
 
 #include <algorithm>
@@ -15,8 +15,8 @@
 
 namespace vxs::store {
 
-/// The part of a file system that stays free: so many percent of it, or so many MiB if that is
-/// less.
+/// The amount of space to keep free: `percent` of the file system or `mib` MiB, whichever is
+/// smaller.
 struct KeepFree {
   std::uint32_t percent = 5;
   std::uint32_t mib = 1024;
@@ -27,28 +27,28 @@ struct KeepFree {
   friend bool operator==(const KeepFree&, const KeepFree&) = default;
 };
 
-/// Another Env, except that a write which would leave less than KeepFree of its file system fails
-/// with ENOSPC, as on a disk that is full. Removing, renaming and reading go on. It looks before
-/// each write, so that not even one large write passes the floor.
+/// Forwards to another Env, but fails a write with ENOSPC if it would leave less free space than
+/// KeepFree requires. Removing, renaming and reading are unaffected. Free space is checked before
+/// every write, so even a single large write cannot cross the limit.
 class KeepFreeEnv final : public Env {
  public:
   explicit KeepFreeEnv(Env& env) : env_(env) {}
 
-  /// Any thread: from the next write on.
+  /// Changes the limit, starting with the next write. Thread-safe.
   void set(KeepFree keep) noexcept { keep_.store(keep, std::memory_order_relaxed); }
   [[nodiscard]] KeepFree keep() const noexcept { return keep_.load(std::memory_order_relaxed); }
-  /// So many more bytes stay free, asked anew at each look, because another part of the daemon may
-  /// need them at any moment. Call it before the first write.
+  /// Keeps an additional `bytes()` bytes free. The function is called for every check, because
+  /// another part of the daemon may need that space at any time. Call this before the first write.
   void reserve(std::function<std::uint64_t()> bytes) { reserved_ = std::move(bytes); }
-  /// All that stays free of a file system that says `space`.
+  /// Returns the total number of bytes to keep free on a file system of the given size.
   [[nodiscard]] std::uint64_t kept(const Space& space) const {
     return keep().bytes(space) + (reserved_ ? reserved_() : 0);
   }
 
-  /// Error: ENOSPC, there is no room for `bytes` more at `path`.
+  /// Fails with ENOSPC if writing `bytes` more bytes at `path` would cross the limit.
   [[nodiscard]] IoResult<void> check(const std::string& path, std::uint64_t bytes);
-  /// What the last write that check() refused would have taken; 0: none was refused. For the thread
-  /// that writes.
+  /// Returns the size of the last write that check() rejected, or 0 if there was none. Writer
+  /// thread only.
   [[nodiscard]] std::uint64_t refused() const noexcept { return refused_; }
 
   IoResult<std::unique_ptr<EnvFile>> create_file(const std::string& path) override;
@@ -80,7 +80,7 @@ class KeepFreeEnv final : public Env {
   bool is_memory_file_system(const std::string& path) override {
     return env_.is_memory_file_system(path);
   }
-  /// What may be written: `free` is without what stays free.
+  /// The returned `free` value excludes the space that is kept free.
   Space space(const std::string& path) override;
   std::uint64_t random_bits() override { return env_.random_bits(); }
 

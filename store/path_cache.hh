@@ -1,5 +1,6 @@
-// What a walk down a path found at each component, kept for the next path: where many paths of one
-// subtree are asked for, each costs what it does not share with the last one, and not its depth.
+// Caches a value for each component of the most recently resolved path. When many paths in the same
+// subtree are resolved, each one costs only the components that it does not share with the previous
+// path.
 #pragma once
 
 #include <algorithm>
@@ -16,11 +17,11 @@ namespace vxs::store {
 template <typename Value>
 class PathCache {
  public:
-  /// `top`: the value of "/".
+  /// `root_value` is the value for "/".
   explicit PathCache(Value top) : top_(std::move(top)) {}
 
-  /// The value of an absolute canonical path, made from "/" down by below(value above, name). The
-  /// path need not outlive the call.
+  /// Returns the value for an absolute canonical path. Values are computed from "/" downwards by
+  /// calling child_value(parent's value, name). `path` need not outlive the call.
   template <typename Below>
   const Value& follow(std::string_view path, const Below& below) {
     if (path.size() == 1) path = {};
@@ -36,8 +37,8 @@ class PathCache {
     return value();
   }
 
-  /// visit(value, length of the path) for the path that was followed last, then for each above it,
-  /// "/" at the end (length 1), for as long as it answers true.
+  /// Calls visit(value, path length) for the most recently resolved path and then for each of its
+  /// ancestors, ending with "/" (length 1). Stops when `visit` returns false.
   template <typename Visit>
   void upwards(const Visit& visit) const {
     for (auto step = steps_.rbegin(); step != steps_.rend(); ++step) {
@@ -48,7 +49,7 @@ class PathCache {
 
  private:
   struct Step {
-    std::size_t end;  ///< of its path
+    std::size_t end;  ///< length of the path up to this component
     Value value;
   };
   [[nodiscard]] const Value& value() const noexcept {
@@ -65,14 +66,15 @@ class PathCache {
   std::vector<Step> steps_;
 };
 
-/// Finds nodes of one version, which outlives it unchanged.
+/// Looks up nodes in one version of the tree. The tree must outlive the cache and must not be
+/// modified.
 class NodeCache {
  public:
   explicit NodeCache(const Tree& tree) : tree_(tree), cache_(&tree.root()) {}
 
-  /// As Tree::find(), for absolute paths only.
+  /// Like Tree::find(), but only for absolute paths.
   const Node* find(std::string_view path) {
-    // Most are asked for one path and its parent; then a cache does not pay.
+    // Most callers only look up one path and its parent, for which the cache is not worthwhile.
     if (asked_ < 2) {
       ++asked_;
       return tree_.find(path);

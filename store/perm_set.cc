@@ -16,8 +16,8 @@ struct PermTable::Impl {
   std::vector<PermSet*> buckets = std::vector<PermSet*>(kFirstBuckets);
   std::size_t size = 0;
   std::size_t bytes = 0;
-  // Lists are chosen by guests: a hash they cannot predict keeps the chains short. Nothing
-  // observable depends on it.
+  // Guests control the lists, so an unpredictable seed is needed to keep the hash chains short. No
+  // observable behaviour depends on it.
   std::uint64_t seed = reinterpret_cast<std::uintptr_t>(this);
 
   [[nodiscard]] std::size_t hash(std::span<const protocol::PermEntry> entries) const noexcept {
@@ -55,7 +55,7 @@ struct PermTable::Impl {
 
 PermTable::PermTable() : impl_(std::make_unique<Impl>()) {}
 
-// Every list is gone by now (see the header); what is left would be somebody's dangling PermRef.
+// There are no lists left to free, because the table outlives every PermRef (see the header).
 PermTable::~PermTable() = default;
 
 PermRef PermTable::intern(std::span<const protocol::PermEntry> entries) {

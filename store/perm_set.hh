@@ -1,5 +1,5 @@
-// Interned permission lists. A tree of a million nodes has a few thousand
-// different lists; each is kept once and compared by address.
+// Interned permission lists. A tree with a million nodes has only a few thousand distinct lists, so
+// each list is stored once and compared by address.
 #pragma once
 
 #include <cstddef>
@@ -15,9 +15,8 @@ namespace vxs::store {
 
 class PermTable;
 
-/// An immutable permission list. The entries never change after creation, so
-/// any thread may read them while some PermRef keeps the list alive; the
-/// reference count belongs to the thread that owns the PermTable.
+/// An immutable permission list. Any thread may read the entries while a PermRef keeps the list
+/// alive. Only the thread that owns the PermTable may access the reference count.
 class PermSet {
  public:
   [[nodiscard]] std::span<const protocol::PermEntry> entries() const noexcept { return entries_; }
@@ -30,12 +29,12 @@ class PermSet {
   std::size_t hash_ = 0;
   std::uint32_t references_ = 0;
   PermTable* table_ = nullptr;
-  PermSet* next_ = nullptr;  ///< in the table's bucket
+  PermSet* next_ = nullptr;  ///< next list in the same hash bucket
 };
 
-/// A counted reference to an interned list; copy and destroy on the owner
-/// thread only. Equality is identity: two refs of one table are equal exactly
-/// if their lists are.
+/// A counted reference to an interned list. Copy and destroy it only on the owner thread.
+/// References are compared by address; two references from the same table are equal if and only if
+/// their lists are equal.
 class PermRef {
  public:
   PermRef() noexcept = default;
@@ -64,8 +63,8 @@ class PermRef {
   PermSet* set_ = nullptr;
 };
 
-/// The pool. It must outlive every PermRef it gave out (it sits beside the
-/// Tree that uses it and is destroyed after it). One thread.
+/// The intern table. It must outlive every PermRef that it returned, so it must be destroyed after
+/// the Tree that uses it. Not thread-safe.
 class PermTable {
  public:
   PermTable();
@@ -73,9 +72,9 @@ class PermTable {
   PermTable(const PermTable&) = delete;
   PermTable& operator=(const PermTable&) = delete;
 
-  /// The interned list with these entries. REQUIRES: !entries.empty().
+  /// Returns the interned list with these entries. REQUIRES: !entries.empty().
   [[nodiscard]] PermRef intern(std::span<const protocol::PermEntry> entries);
-  /// Number of distinct lists alive, and the bytes they take.
+  /// The number of distinct live lists, and their memory usage in bytes.
   [[nodiscard]] std::size_t size() const noexcept;
   [[nodiscard]] std::size_t bytes() const noexcept;
 

@@ -1,4 +1,4 @@
-// The Env over the host's system calls.
+// The POSIX implementation of Env.
 #include <dirent.h>
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -23,7 +23,7 @@ tl::unexpected<IoError> failed(int code, std::string_view action, std::string_vi
   return tl::unexpected(make_io_error(code, action, path));
 }
 
-/// Owns a descriptor.
+/// RAII wrapper for a file descriptor.
 class Fd {
  public:
   explicit Fd(int fd) noexcept : fd_(fd) {}
@@ -164,7 +164,7 @@ class PosixEnv final : public Env {
       ::unlink(path.c_str());
       return failed(code, "preallocate", path);
     }
-    // Populated now, so that an append later meets no page fault.
+    // Prefault the pages, so that later appends do not incur page faults.
     void* base =
         ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_POPULATE, fd.get(), 0);
     if (base == MAP_FAILED) {
@@ -239,7 +239,7 @@ class PosixEnv final : public Env {
         if (auto synced = sync_directory(prefix + "/.."); !synced) return synced;
       } else if (errno != EEXIST) {
         const int code = errno;
-        // A read-only file system or a foreign parent is no obstacle where the folder is there.
+        // EROFS or EACCES from mkdir() is harmless if the directory already exists.
         struct stat info {};
         if (::stat(prefix.c_str(), &info) < 0 || !S_ISDIR(info.st_mode)) {
           return failed(code, "create directory", prefix);
@@ -288,7 +288,7 @@ class PosixEnv final : public Env {
       n = ::getrandom(&bits, sizeof bits, 0);
     } while (n < 0 && errno == EINTR);
     if (n == static_cast<ssize_t>(sizeof bits)) return bits;
-    std::random_device device;  // a kernel without getrandom
+    std::random_device device;  // fallback for kernels without getrandom()
     return (std::uint64_t{device()} << 32) | device();
   }
 };

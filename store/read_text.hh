@@ -1,5 +1,5 @@
-// read_text() reads a whole file of /proc, of the configuration, or of another program.
-// The daemon reads its state through Env instead, so that tests can make those reads fail.
+// Reads whole files from /proc, the configuration or other programs. The daemon reads its own state
+// through Env instead, so that tests can inject failures.
 #pragma once
 
 #include <array>
@@ -12,9 +12,10 @@
 
 namespace vxs::store {
 
-/// All bytes of the file, also if it does not tell its size. Any thread. The error is the errno of
-/// opening or reading: EISDIR for a directory, ESRCH for a file of a process that has just ended.
-/// An iterator over a stream throws in these cases, so tools/docs-check refuses those iterators.
+/// Returns the contents of a file, even one that does not report its size. Thread-safe. On failure,
+/// returns the errno from opening or reading, such as EISDIR for a directory or ESRCH for a /proc
+/// file of a process that has just exited. Stream iterators throw in those cases, so
+/// tools/docs-check rejects their use.
 [[nodiscard]] inline tl::expected<std::string, int> read_text(const std::string& path) {
   const auto close = [](std::FILE* file) { (void)std::fclose(file); };
   const std::unique_ptr<std::FILE, decltype(close)> file(std::fopen(path.c_str(), "re"), close);

@@ -1,6 +1,6 @@
-// The state beside the tree, as changes: what a restarted daemon has to know of domains, their
-// rings, their watches and quotas. Each is one journal record (StateRecord) and one step of
-// SystemState::apply() (store/system_state.hh).
+// Changes to the system state, which is the state outside the tree that a restarted daemon must
+// restore: domains, rings, watches and quotas. Each change is stored as one StateRecord and applied
+// by SystemState::apply() (store/system_state.hh).
 #pragma once
 
 #include <array>
@@ -19,7 +19,7 @@ struct WatchAdded {
   std::string_view path{};  ///< canonical
   std::string_view token{};
   std::optional<std::uint32_t> depth{};
-  bool relative = false;  ///< events show the path without /local/domain/<id>/ (D3)
+  bool relative = false;  ///< events omit the /local/domain/<id>/ prefix (D3)
   friend bool operator==(const WatchAdded&, const WatchAdded&) = default;
 };
 
@@ -30,46 +30,48 @@ struct WatchRemoved {
   friend bool operator==(const WatchRemoved&, const WatchRemoved&) = default;
 };
 
-/// All watches of the connection are gone: RESET_WATCHES, re-INTRODUCE, freeze. Ends its
-/// transactions too.
+/// Removes all watches of the connection and aborts its transactions. Caused by RESET_WATCHES, a
+/// repeated INTRODUCE, or disabling the ring.
 struct ConnectionReset {
   ConnectionId connection = 0;
-  bool frozen = false;  ///< the ring is ignored from now on (A17), until a reset without it
+  bool frozen = false;  ///< ignore the ring (A17) until a reset clears this flag
   friend bool operator==(const ConnectionReset&, const ConnectionReset&) = default;
 };
 
-/// A domain's ring was introduced, or introduced again (then with the same connection).
+/// A domain's ring was introduced. A repeated INTRODUCE keeps the same connection.
 struct DomainIntroduced {
   DomId domid = 0;
   Incarnation incarnation = 0;
   ConnectionId connection = 0;
-  std::uint64_t gfn = 0;  ///< as INTRODUCE said; not used to map (A22)
+  std::uint64_t gfn = 0;  ///< as passed to INTRODUCE; not used for mapping (A22)
   std::uint32_t remote_port = 0;
-  std::array<std::uint8_t, 16> handle{};  ///< Xen's UUID, for the history
+  std::array<std::uint8_t, 16> handle{};  ///< the domain's UUID, for the history
   friend bool operator==(const DomainIntroduced&, const DomainIntroduced&) = default;
 };
 
-/// A life of a domid is known to the daemon from now on (F1: by SET_PERMS, quota or feature
-/// requests, or INTRODUCE), with what tells it from the next one. It ends the life before.
+/// The daemon encountered a new domain instance through SET_PERMS, a quota or feature request, or
+/// INTRODUCE (F1). The fields distinguish it from later instances with the same domid. It replaces
+/// any previous instance.
 struct DomainKnown {
   DomId domid = 0;
-  Incarnation incarnation = 0;            ///< given by the daemon or Xen, never 0 for a guest
-  std::array<std::uint8_t, 16> handle{};  ///< Xen's UUID of it
-  std::uint64_t unique_id = 0;            ///< Xen's; 0: unknown
+  Incarnation incarnation = 0;            ///< assigned by the daemon or Xen; never 0 for a guest
+  std::array<std::uint8_t, 16> handle{};  ///< the domain's UUID
+  std::uint64_t unique_id = 0;            ///< assigned by Xen; 0 if unknown
   friend bool operator==(const DomainKnown&, const DomainKnown&) = default;
 };
 
-/// Released, dead, or unknown to Xen: nothing of that life is kept.
+/// The domain was released, was destroyed or is unknown to Xen. All state of that instance is
+/// discarded.
 struct DomainGone {
   DomId domid = 0;
   friend bool operator==(const DomainGone&, const DomainGone&) = default;
 };
 
-/// Shutdown was seen and told (F7), or forgotten again by RESUME (F13).
+/// The domain's shutdown was detected and reported (F7), or RESUME cleared the flag (F13).
 struct DomainShutdown {
   DomId domid = 0;
   bool seen = false;
-  /// Xen's SHUTDOWN_*, for the history. Empty if `seen` is false or the reason is unknown.
+  /// Xen's SHUTDOWN_* code, for the history. Empty if `seen` is false or the reason is unknown.
   std::optional<std::uint8_t> reason{};
   friend bool operator==(const DomainShutdown&, const DomainShutdown&) = default;
 };
@@ -86,14 +88,14 @@ struct DomainFeatures {
   friend bool operator==(const DomainFeatures&, const DomainFeatures&) = default;
 };
 
-/// A quota of one domain, or the global value (SET_QUOTA, CONTROL quota set, a configuration that
-/// was read again).
+/// A per-domain or global quota was changed by SET_QUOTA, CONTROL quota set or a configuration
+/// reload.
 struct QuotaSet {
-  std::optional<DomId> domid{};  ///< nothing: the global value
-  std::string_view name{};       ///< as in GET_QUOTA
-  std::uint32_t value = 0;       ///< 0: unlimited
-  /// The configuration says `value` now, and what was set at run time counts no more: the state has
-  /// no value of its own from here on, for each start reads the configuration.
+  std::optional<DomId> domid{};  ///< empty for the global value
+  std::string_view name{};       ///< the name used by GET_QUOTA
+  std::uint32_t value = 0;       ///< 0 means unlimited
+  /// True if `value` comes from the configuration. This discards any run-time override. The value
+  /// itself is not stored in the state, because the configuration is read at every start.
   bool configured = false;
   friend bool operator==(const QuotaSet&, const QuotaSet&) = default;
 };

@@ -1,5 +1,5 @@
-// SystemState in eight bytes. Every map is gone through in the order of its keys, with its size
-// before its entries, so that equal states and no others give the same words.
+// Computes the 64-bit hash of a SystemState. Each map is hashed in key order and prefixed with its
+// size, so that two states produce the same hash input if and only if they are equal.
 #include "store/hash_combine.hh"
 #include "store/system_state.hh"
 
@@ -33,7 +33,7 @@ std::uint64_t mix_domain(std::uint64_t h, const SystemState::DomainState& domain
 
 }  // namespace
 
-// As Tree::state_hash(), it has to stay the same from version to version.
+// Like Tree::state_hash(), the result must remain stable across releases.
 std::uint64_t state_hash(const SystemState& state) noexcept {
   std::uint64_t h = hash_combine(1, state.domains.size());
   for (const auto& [domid, domain] : state.domains) h = mix_domain(hash_combine(h, domid), domain);

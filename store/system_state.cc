@@ -5,7 +5,8 @@
 namespace vxs::store {
 namespace {
 
-/// One step; every overload either does all of it or returns false and nothing happened.
+/// A visitor that applies one change. Each overload either applies the whole change or returns
+/// false without modifying the state.
 class Step {
  public:
   explicit Step(SystemState& state) noexcept : state_(state) {}
@@ -46,7 +47,8 @@ class Step {
     const auto [found, is_new] = state_.domains.try_emplace(change.domid);
     auto& domain = found->second;
     if (!is_new && domain.incarnation != change.incarnation) {
-      // Another life: the end of the one before may be a record the journal could not take.
+      // This is a new instance of the domain. The previous instance's DomainGone record may be
+      // missing if the journal could not accept it.
       if (domain.introduced) state_.connections.erase(domain.connection);
       domain = {};
     }

@@ -1,5 +1,6 @@
-// The state beside the tree: domains, sessions and quotas. Only records change it, live and at
-// replay, by the same function. A checkpoint writes it.
+// The system state, which is the state outside the tree: domains, connections and quotas. It is
+// only modified by applying records, with the same function during normal operation and replay. It
+// is saved in checkpoints.
 #pragma once
 
 #include <array>
@@ -15,7 +16,7 @@
 
 namespace vxs::store {
 
-/// A plain value; one thread. Copies share their watches (WatchSet).
+/// A value type; not thread-safe. Copies share their watches (see WatchSet).
 struct SystemState {
   struct ConnectionState {
     WatchSet watches;
@@ -28,29 +29,31 @@ struct SystemState {
     std::array<std::uint8_t, 16> handle{};
     std::uint64_t unique_id = 0;
     bool introduced = false;
-    ConnectionId connection = 0;  ///< of its ring, if introduced
+    ConnectionId connection = 0;  ///< the ring's connection, if introduced
     std::uint64_t gfn = 0;
     std::uint32_t remote_port = 0;
     bool shutdown_seen = false;
     DomId target = kDomIdInvalid;
-    std::optional<std::uint32_t> features;        ///< nothing: what the daemon offers
-    std::map<std::string, std::uint32_t> quotas;  ///< set for this domain, by GET_QUOTA name
+    std::optional<std::uint32_t> features;        ///< empty: the daemon's default features
+    std::map<std::string, std::uint32_t> quotas;  ///< overrides, keyed by GET_QUOTA name
     friend bool operator==(const DomainState&, const DomainState&) = default;
   };
 
   std::map<DomId, DomainState> domains;
   std::map<ConnectionId, ConnectionState> connections;
-  std::map<std::string, std::uint32_t> global_quotas;  ///< set at run time, by GET_QUOTA name
+  /// run-time overrides, keyed by GET_QUOTA name
+  std::map<std::string, std::uint32_t> global_quotas;
 
-  /// Applies one change. False if it does not fit (an unknown domain, a watch twice): the record
-  /// is damage then, and nothing was changed.
+  /// Applies one change. Returns false, leaving the state unchanged, if the change is inconsistent
+  /// with the state (for example an unknown domain or a duplicate watch). That indicates a corrupt
+  /// record.
   [[nodiscard]] bool apply(const StateChange& change);
 
   friend bool operator==(const SystemState&, const SystemState&) = default;
 };
 
-/// Equal for equal states, and by accident only for others (store/hash_combine.hh). What
-/// Tree::state_hash() is for the tree.
+/// The counterpart of Tree::state_hash(). Equal states have equal hashes, and different states
+/// collide only by chance (store/hash_combine.hh).
 [[nodiscard]] std::uint64_t state_hash(const SystemState& state) noexcept;
 
 }  // namespace vxs::store

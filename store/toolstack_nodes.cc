@@ -16,7 +16,8 @@ Number number_in(std::string_view text) noexcept {
   return error == std::errc() && end == text.data() + text.size() ? number : Number{0};
 }
 
-/// "/vm/01234567-89ab-cdef-0123-456789abcdef", perhaps with more behind it, as libxl writes it.
+/// Parses "/vm/01234567-89ab-cdef-0123-456789abcdef", as written by libxl. Trailing text is
+/// ignored.
 std::optional<std::array<std::uint8_t, 16>> handle_in(std::string_view text) noexcept {
   constexpr std::string_view kPrefix = "/vm/";
   if (!text.starts_with(kPrefix)) return std::nullopt;

@@ -1,5 +1,5 @@
-// The nodes that a toolstack writes for each domain it makes. They identify a domain when nothing
-// else says which one had its domid.
+// Reads the nodes that the toolstack writes for every domain it creates. They identify a domain
+// when there is no other record of which instance had the domid.
 #pragma once
 
 #include <array>
@@ -12,18 +12,17 @@
 
 namespace vxs::store {
 
-/// A plain value.
 struct ToolstackNodes {
-  /// Xen's UUID of the domain: /local/domain/<n>/vm names it, as "/vm/<uuid>".
+  /// The domain's UUID, parsed from the value "/vm/<uuid>" of /local/domain/<n>/vm.
   std::optional<std::array<std::uint8_t, 16>> handle;
-  std::uint32_t port = 0;  ///< store/port: the domain's event channel for its ring; 0: not known
-  std::uint64_t gfn = 0;   ///< store/ring-ref: the ring's frame; 0: not known
+  std::uint32_t port = 0;  ///< store/port: the ring's event channel in the domain; 0 if unknown
+  std::uint64_t gfn = 0;   ///< store/ring-ref: the ring's frame number; 0 if unknown
 };
 
-/// Nodes that are missing, or are no such texts, count as not known.
+/// Fields whose nodes are missing or malformed are reported as unknown.
 [[nodiscard]] ToolstackNodes read_toolstack_nodes(const Tree& tree, DomId domid);
 
-/// Formats a handle as Xen's tools print it.
+/// Formats a domain handle as a UUID, in the same way as Xen's tools.
 [[nodiscard]] std::string uuid_text(const std::array<std::uint8_t, 16>& handle);
 
 }  // namespace vxs::store

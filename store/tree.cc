@@ -16,11 +16,12 @@ constexpr std::string_view kRelease = "@releaseDomain";
 
 bool is_special(std::string_view path) noexcept { return !path.empty() && path.front() == '@'; }
 
-/// Heap bytes and number of the nodes at and below `top`. Throws std::bad_alloc.
+/// The node count and heap usage of a subtree.
 struct Extent {
   std::size_t nodes = 0;
   std::size_t bytes = 0;
 };
+// Measures the subtree at `top`. May throw std::bad_alloc.
 Extent measure(Node& top) {
   Extent extent;
   std::vector<Node*> left;
@@ -39,14 +40,14 @@ Extent measure(Node& top) {
   }
 }
 
-/// "/a/b/c" into "/a/b" and "c"; the parent of "/c" is "/".
+/// A path split at its last slash: "/a/b/c" becomes "/a/b" and "c". The parent of "/c" is "/".
 struct Split {
   std::string_view parent;
   std::string_view name;
 };
 Split split(std::string_view path) noexcept {
   const std::size_t slash = path.rfind('/');
-  if (slash == std::string_view::npos || slash == 1) return {};  // "//c" is no path
+  if (slash == std::string_view::npos || slash == 1) return {};  // "//c" is invalid
   return {path.substr(0, slash == 0 ? 1 : slash), path.substr(slash + 1)};
 }
 
@@ -63,7 +64,7 @@ Tree::Tree(TreeStats& stats, PermRef root_perms, PermRef introduce_perms, PermRe
                            .generation = 0},
                           allocator);
   };
-  // If one throws, those before it go.
+  // Frees the nodes already created if an allocation throws.
   struct Guard {
     TreeStats& stats;
     Node* nodes[3] = {};
@@ -170,7 +171,7 @@ bool Tree::apply(const Change& change, Seq seq) {
     case ChangeKind::kSetPerms:
       return TreeImpl::set_perms(*this, change, seq);
   }
-  return false;  // a kind of a later version
+  return false;  // a kind added by a later release
 }
 
 bool Tree::apply_run(std::span<const Change> run, Seq seq, Seq step) {
@@ -180,9 +181,9 @@ bool Tree::apply_run(std::span<const Change> run, Seq seq, Seq step) {
   return TreeImpl::create(*this, run, seq, step);
 }
 
-/// Puts the version back if the change does not fit or memory runs out, so that the handle stays
-/// what it was to same_version(). What was the handle's alone needs no care: owning changes no
-/// content.
+/// Restores the original root if a change is invalid or allocation fails, so that same_version()
+/// still holds for the handle. An unshared root does not need to be restored, because unsharing
+/// does not change the contents.
 class TreeImpl::Attempt {
  public:
   explicit Attempt(Tree& tree) noexcept : tree_(tree) {
@@ -199,14 +200,14 @@ class TreeImpl::Attempt {
     Reaper(*tree_.stats_).drop(std::exchange(tree_.root_, before_));
   }
   void succeed() noexcept {
-    // Another handle holds it.
+    // The count cannot reach zero, because another handle still references the old root.
     if (before_ != nullptr) --before_->references_;
     before_ = nullptr;
   }
 
  private:
   Tree& tree_;
-  Node* before_ = nullptr;  ///< nullptr: the root was the handle's alone, or the attempt succeeded
+  Node* before_ = nullptr;  ///< nullptr if the root was not shared, or after commit()
   std::size_t bytes_ = 0;
 };
 

@@ -1,5 +1,5 @@
-// Memory of the tree: blocks from the C++ heap, counted as what they really take.
-// Internal to store/tree*.cc and store/child_*.cc.
+// Allocation and accounting of the tree's heap blocks. Sizes include malloc's overhead. Internal to
+// store/tree*.cc and store/child_*.cc.
 #pragma once
 
 #include <cstddef>
@@ -10,51 +10,53 @@
 
 namespace vxs::store {
 
-/// What a heap block of `bytes` usable bytes takes: glibc's chunks are multiples of 16, 8 of them
-/// the allocator's own.
+/// Returns the size of the malloc chunk for an allocation of `bytes` bytes. glibc's chunks are
+/// multiples of 16 bytes, of which 8 are overhead.
 [[nodiscard]] constexpr std::size_t chunk_size(std::size_t bytes) noexcept {
   const std::size_t chunk = (bytes + 8 + 15) & ~std::size_t{15};
   return chunk < 32 ? 32 : chunk;
 }
-/// The bytes a chunk has for us.
+/// Returns the number of usable bytes in a chunk.
 [[nodiscard]] constexpr std::size_t usable_size(std::size_t chunk) noexcept { return chunk - 8; }
 
-/// Sizes are kept in the blocks as a number of 16-byte units.
+/// Blocks store their chunk size in units of 16 bytes.
 inline constexpr std::size_t kUnit = 16;
 
-/// Frees a block and counts it off.
+/// Frees a block and subtracts it from the statistics.
 inline void free_block(TreeStats& stats, void* block, std::size_t chunk) noexcept {
   if (!stats.pool.give(block, chunk)) ::operator delete(block);
   stats.total_bytes -= chunk;
 }
 
-/// Where a change counts its memory: `stats` is what is alive in any version, `reachable` what
-/// the version being changed reaches.
+/// Allocates blocks for a modification and maintains two counters: `stats` covers the live blocks
+/// of all versions, and `reachable` covers the version being modified.
 class Allocator {
  public:
   Allocator(TreeStats& stats, std::size_t& reachable) noexcept
       : stats_(stats), reachable_(reachable) {}
 
-  /// A block of `chunk` bytes (from chunk_size()), alive and reachable. Throws std::bad_alloc.
+  /// Allocates a block and adds it to both counters. `chunk` must come from chunk_size(). Throws
+  /// std::bad_alloc.
   [[nodiscard]] void* allocate(std::size_t chunk) {
     void* block = stats_.pool.take(chunk);
     if (block == nullptr) block = ::operator new(usable_size(chunk));
     count(chunk);
     return block;
   }
-  /// The same, nullptr if there is no memory.
+  /// Like allocate(), but returns nullptr on failure.
   [[nodiscard]] void* try_allocate(std::size_t chunk) noexcept {
     void* block = stats_.pool.take(chunk);
     if (block == nullptr) block = ::operator new(usable_size(chunk), std::nothrow);
     if (block != nullptr) count(chunk);
     return block;
   }
-  /// A block of this version alone goes.
+  /// Frees a block that only this version references.
   void free(void* block, std::size_t chunk) noexcept {
     free_block(stats_, block, chunk);
     reachable_ -= chunk;
   }
-  /// This version no longer reaches a block that another one keeps alive (and the other way).
+  /// Adjusts `reachable` when this version stops or starts referencing a block that another version
+  /// keeps alive.
   void leave(std::size_t chunk) noexcept { reachable_ -= chunk; }
   void reach(std::size_t chunk) noexcept { reachable_ += chunk; }
 

@@ -1,4 +1,4 @@
-// What the tree's own files may do with nodes. Internal to store/tree*.cc and store/child_*.cc.
+// Low-level operations on nodes. Internal to store/tree*.cc and store/child_*.cc.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +12,8 @@
 
 namespace vxs::store {
 
-/// Frees unreferenced nodes at any depth without allocating: dead nodes are chained through a field
-/// they no longer need.
+/// Frees unreferenced nodes without recursing over the tree's depth or allocating memory. Dead
+/// nodes are linked into a list through their generation field and freed by the destructor.
 class Reaper {
  public:
   explicit Reaper(TreeStats& stats) noexcept : stats_(stats) {}
@@ -21,7 +21,7 @@ class Reaper {
   Reaper& operator=(const Reaper&) = delete;
   ~Reaper() { run(); }
 
-  /// One reference to `node` (may be nullptr) goes.
+  /// Releases one reference to `node`, which may be nullptr.
   void drop(Node* node) noexcept;
   void free(void* block, std::size_t chunk) noexcept { free_block(stats_, block, chunk); }
 
@@ -31,7 +31,7 @@ class Reaper {
   Node* dead_ = nullptr;
 };
 
-/// The door to Node's and Tree's private parts.
+/// Gives the implementation files access to the private members of Node and Tree.
 class TreeImpl {
  public:
   struct NodeContent {
@@ -41,13 +41,15 @@ class TreeImpl {
     PermRef perms;
     Seq generation = 0;
   };
-  /// A node with one reference and no children. REQUIRES: name and value within the limits.
+  /// Creates a node with one reference and no children. REQUIRES: the name and value are within the
+  /// size limits.
   [[nodiscard]] static Node* make(NodeContent content, Allocator& allocator);
-  /// A node equal to `node` but for its value, generation and reference count (1); it takes part
-  /// in the ownership of the children.
+  /// Copies `node` with a new value and generation. The copy has one reference and shares the
+  /// original's children.
   [[nodiscard]] static Node* remake(const Node& node, std::string_view value, Seq generation,
                                     Allocator& allocator);
-  /// Makes `link` point to a node of this version alone. `link` itself must lie in such a node.
+  /// Replaces the node at `link` with a private copy if it is shared. The block that contains
+  /// `link` must not be shared.
   static void own(Node*& link, Allocator& allocator);
 
   static void destroy(Node& node) noexcept { node.~Node(); }
@@ -56,7 +58,8 @@ class TreeImpl {
   [[nodiscard]] static std::uint32_t hash(const Node& node) noexcept { return node.name_hash_; }
   [[nodiscard]] static ChildSet* children(const Node& node) noexcept { return node.children_; }
 
-  /// True if the node's name is `name`. The block is long enough to read whole words of it.
+  /// Returns true if the node's name is `name`. The node's block is always large enough to load a
+  /// whole word of the name.
   [[nodiscard, gnu::always_inline]] static bool is(const Node& node,
                                                    const ChildName& name) noexcept {
     if (node.name_size_ != name.size) return false;
@@ -68,17 +71,18 @@ class TreeImpl {
     return (word & ((std::uint64_t{1} << (8 * name.size)) - 1)) == name.first_word;
   }
 
-  // The steps of Tree::apply() and load().
+  // The implementation of Tree::apply() and Tree::load().
 
-  /// Where the pointer to the node at `path` is, the way to it owned; nullptr if there is no such
-  /// node. The node itself may be shared.
+  /// Unshares the ancestors of `path` and returns the slot that points to its node, or nullptr if
+  /// the node does not exist. The node itself may still be shared.
   [[nodiscard]] static Node** own_slot(Tree& tree, std::string_view path, Allocator& allocator);
-  /// The node at `path`, owned; nullptr if there is none.
+  /// Unshares and returns the node at `path`, or returns nullptr if it does not exist.
   [[nodiscard]] static Node* own_node(Tree& tree, std::string_view path, Allocator& allocator);
-  /// The nodes of a run, the deepest made first: its top, with one reference. Strong.
+  /// Creates the nodes of a run, deepest first, and returns the topmost node with one reference.
+  /// Provides the strong exception guarantee.
   [[nodiscard]] static Node* make_run(std::span<const Change> run, Seq seq, Seq step,
                                       Allocator& allocator);
-  /// A run of creations: the tree sees all of them or none.
+  /// Creates all nodes of a run atomically.
   [[nodiscard]] static bool create(Tree& tree, std::span<const Change> run, Seq seq, Seq step);
   [[nodiscard]] static bool write(Tree& tree, const Change& change, Seq seq);
   [[nodiscard]] static bool remove(Tree& tree, const Change& change, Seq seq);

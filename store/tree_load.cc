@@ -20,7 +20,7 @@ Node* TreeImpl::load_parent(Tree& tree, std::string_view path, Allocator& alloca
     cursor.path.resize(length);
     return steps.back().node;
   }
-  // From elsewhere: walk down from the root.
+  // The parent is not on the cached path, so walk down from the root.
   steps.clear();
   const std::string_view parent = path.substr(0, length == 0 ? 1 : length);
   Node** slot = &tree.root_;
@@ -35,7 +35,7 @@ Node* TreeImpl::load_parent(Tree& tree, std::string_view path, Allocator& alloca
     }
     own(*slot, allocator);
     from += name.size + std::size_t{1};
-    if (from == parent.size()) {  // "/a/"
+    if (from == parent.size()) {  // trailing slash, as in "/a/"
       steps.clear();
       return nullptr;
     }
@@ -60,7 +60,7 @@ bool TreeImpl::load(Tree& tree, std::string_view path, std::string_view value, P
   if (path.size() == 1) {
     set_value(tree.root_, value, generation, allocator);
     tree.root_->perms_ = std::move(perms);
-    tree.forget_load_cursor();  // it may have moved
+    tree.forget_load_cursor();  // set_value() may have reallocated the root
     return true;
   }
   const std::string_view text = path.substr(path.rfind('/') + 1);

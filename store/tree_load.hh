@@ -1,4 +1,4 @@
-// Where the last Tree::load() was. Internal to store/tree*.cc.
+// The position of the last Tree::load(). Internal to store/tree*.cc.
 #pragma once
 
 #include <cstddef>
@@ -9,15 +9,15 @@
 
 namespace vxs::store {
 
-/// The nodes on the path of the node loaded last, itself included; all of them belong to the
-/// loading tree alone. Loading a node below one of them neither looks the path up nor moves them.
+/// The most recently loaded node and its ancestors, all of which are unshared. Loading a child of
+/// one of these nodes needs no path lookup and does not move them in memory.
 struct LoadCursor {
   struct Step {
     Node* node;
-    std::size_t length;  ///< of the node's path, 0 for "/"
+    std::size_t length;  ///< length of the node's path; 0 for "/"
   };
   std::string path;
-  std::vector<Step> steps;  ///< empty: nothing known
+  std::vector<Step> steps;  ///< empty if there is no cached position
 };
 
 }  // namespace vxs::store

@@ -1,4 +1,4 @@
-// Nodes: their memory and what they answer.
+// Node accessors, child iteration, and the allocation and freeing of nodes.
 #include <cassert>
 #include <cstring>
 #include <new>
@@ -68,7 +68,7 @@ Node* TreeImpl::construct(const NodeContent& content, Allocator& allocator) {
   node->units_ = static_cast<std::uint16_t>(chunk / kUnit);
   node->generation_ = content.generation;
   char* text = reinterpret_cast<char*>(node) + sizeof(Node);
-  // An empty view may have no address.
+  // An empty view may have a null data pointer, which memcpy() does not allow.
   if (!content.name.empty()) std::memcpy(text, content.name.data(), content.name.size());
   if (!content.value.empty()) {
     std::memcpy(text + content.name.size(), content.value.data(), content.value.size());
@@ -111,7 +111,7 @@ void TreeImpl::set_value(Node*& link, std::string_view value, Seq generation,
   if (node.references_ == 1) {
     const std::size_t need = sizeof(Node) + node.name_size_ + value.size();
     const std::size_t have = chunk(node);
-    // In place, unless the value does not fit or much less memory would do.
+    // Update in place unless the value does not fit or would leave most of the block unused.
     if (need <= usable_size(have) && (have < 256 || 2 * chunk_size(need) >= have)) {
       char* at = reinterpret_cast<char*>(&node) + sizeof(Node) + node.name_size_;
       if (!value.empty()) std::memmove(at, value.data(), value.size());

@@ -1,4 +1,4 @@
-// Walks over whole versions. They hold a cursor per level on the heap, and nothing else.
+// Iterative traversals of a tree. Their only state is one heap-allocated cursor per level.
 #include <vector>
 
 #include "store/hash_combine.hh"
@@ -19,7 +19,7 @@ std::uint64_t content_hash(std::uint64_t place, const Node& node) noexcept {
   return hash_combine(h, node.perms()->entries().size());
 }
 
-/// Of its content and the order of its children. `place` stands for its path.
+/// Hashes a node's contents and the order of its children. `path_hash` is the hash of its path.
 std::uint64_t node_hash(std::uint64_t place, const Node& node) noexcept {
   std::uint64_t h = content_hash(place, node);
   for (NodeCursor child(node); child; child.next()) h = hash_text(h, child->name());
@@ -39,7 +39,7 @@ void Tree::walk_from(
   if (top == nullptr || !visit(path, *top)) return;
   struct Level {
     NodeCursor children;
-    std::size_t length;  // of the parent's path, 0 for "/"
+    std::size_t length;  // length of the parent's path; 0 for "/"
   };
   std::string text(path == "/" ? std::string_view() : path);
   std::vector<Level> levels{{NodeCursor(*top), text.size()}};
@@ -59,12 +59,12 @@ void Tree::walk_from(
   }
 }
 
-// A live update compares that of the old program with that of the new one: it has to stay the same
-// from version to version.
+// A live update compares the hashes computed by the old and new binaries, so the result must remain
+// stable across releases.
 std::uint64_t Tree::state_hash() const {
   struct Level {
     NodeCursor children;
-    std::uint64_t place;  // the parent's
+    std::uint64_t place;  // hash of the parent's path
   };
   constexpr std::uint64_t kRootPlace = 0;
   std::uint64_t sum = hash_combine(2, node_count_) + node_hash(kRootPlace, *root_);

@@ -1,4 +1,4 @@
-// The watches of one connection.
+// The set of watches registered by one connection.
 #pragma once
 
 #include <cstddef>
@@ -14,20 +14,20 @@
 
 namespace vxs::store {
 
-/// A registered watch (conformance B9, D1 to D4). It never changes.
+/// A registered watch (conformance B9, D1 to D4). Immutable once added.
 struct Watch {
   ConnectionId connection = 0;
   std::string path{};  ///< canonical
   std::string token{};
-  std::optional<std::uint32_t> depth{};  ///< D2; nothing: any depth
-  bool relative = false;     ///< events show the path without /local/domain/<domid>/ (D3)
-  std::uint64_t number = 0;  ///< order of registration within the connection (D10)
+  std::optional<std::uint32_t> depth{};  ///< empty for unlimited depth (D2)
+  bool relative = false;                 ///< events omit the /local/domain/<domid>/ prefix (D3)
+  std::uint64_t number = 0;              ///< order of registration within the connection (D10)
   friend bool operator==(const Watch&, const Watch&) = default;
 };
 
-/// Watches, ordered by path and token. Copies share their contents until one of them changes, so
-/// that a snapshot of all sessions costs a pointer for each. A watch stays at its address as long
-/// as a set has it. One thread changes, copies and destroys sets; others may read a copy meanwhile.
+/// A set of watches, ordered by path and token. The set is copy-on-write, so a snapshot costs one
+/// pointer per connection. A watch's address is stable for as long as any set contains it. A single
+/// thread must modify, copy and destroy the sets; other threads may read a copy concurrently.
 class WatchSet {
   using Ref = std::shared_ptr<const Watch>;
   using Key = std::pair<std::string_view, std::string_view>;
@@ -49,11 +49,11 @@ class WatchSet {
   [[nodiscard]] std::size_t size() const noexcept { return set_->size(); }
   [[nodiscard]] bool empty() const noexcept { return set_->empty(); }
 
-  /// nullptr: there is none.
+  /// Returns nullptr if there is no such watch.
   [[nodiscard]] const Watch* find(std::string_view path, std::string_view token) const;
-  /// False if there is one with this path and token; then nothing changes.
+  /// Returns false, leaving the set unchanged, if a watch with the same path and token exists.
   bool add(Watch watch);
-  /// False if there is none.
+  /// Returns false if there is no such watch.
   bool remove(std::string_view path, std::string_view token);
 
   friend bool operator==(const WatchSet& a, const WatchSet& b);

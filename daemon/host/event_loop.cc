@@ -35,7 +35,7 @@ EventLoop::EventLoop() : base_(nullptr), wake_fd_(eventfd(0, EFD_NONBLOCK | EFD_
   if (wake_fd_ < 0) throw std::system_error(errno, std::generic_category(), "eventfd");
   const std::unique_ptr<event_config, decltype(&event_config_free)> config(event_config_new(),
                                                                            &event_config_free);
-  // Everything happens on one thread; post() has a lock of its own.
+  // libevent is only called from one thread, and post() has its own mutex.
   event_config_set_flag(config.get(), EVENT_BASE_FLAG_NOLOCK);
   base_ = event_base_new_with_config(config.get());
   if (base_ == nullptr) throw std::system_error(errno, std::generic_category(), "epoll");
@@ -61,7 +61,8 @@ Interest EventLoop::make(int fd, short what, Callback callback) {
   interest.state_->handle = event_new(
       base_, fd, what,
       [](evutil_socket_t, short, void* context) {
-        // The callback may destroy the interest it belongs to, and with it itself.
+        // The callback may destroy its EventHandle and therefore itself, so do not access the state
+        // afterwards.
         static_cast<Interest::State*>(context)->callback();
       },
       interest.state_.get());

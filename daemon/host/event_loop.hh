@@ -1,4 +1,4 @@
-// The main thread's event loop: libevent behind a few owners.
+// The main thread's event loop: RAII wrappers around libevent.
 #pragma once
 
 #include <algorithm>
@@ -17,8 +17,9 @@ namespace vxs::daemon {
 
 class EventLoop;
 
-/// A registered interest in a descriptor, a signal or a time; gone with its owner. Its callback may
-/// destroy it.
+/// Owns the registration of a file descriptor, signal or timer event. Destroying the handle
+/// unregisters the event, and the event's own callback may do so. A handle must not outlive its
+/// EventLoop.
 class Interest {
  public:
   Interest() noexcept;
@@ -26,10 +27,10 @@ class Interest {
   Interest& operator=(Interest&&) noexcept;
   ~Interest();
 
-  /// Starts or stops waiting. Timers: see EventLoop::timer.
+  /// Starts or stops waiting for the event. Timers are started with enable_after().
   void enable();
   void disable();
-  /// Timers only: fires once after `microseconds`.
+  /// Arms a timer to fire once after `microseconds`. Only valid for timers.
   void enable_after(std::int64_t microseconds);
 
  private:
@@ -38,26 +39,28 @@ class Interest {
   std::unique_ptr<State> state_;
 };
 
-/// One thread, except post().
+/// Not thread-safe, except for post().
 class EventLoop {
  public:
-  /// Throws std::system_error if there is no epoll or eventfd: start-up fails then.
+  /// Throws std::system_error if the epoll instance or the eventfd cannot be created, which makes
+  /// start-up fail.
   EventLoop();
   ~EventLoop();
   EventLoop(const EventLoop&) = delete;
   EventLoop& operator=(const EventLoop&) = delete;
 
   using Callback = std::function<void()>;
-  /// Level-triggered; created disabled.
+  /// These four functions return a disabled handle. Descriptor events are level-triggered.
   [[nodiscard]] Interest readable(int fd, Callback callback);
   [[nodiscard]] Interest writable(int fd, Callback callback);
   [[nodiscard]] Interest timer(Callback callback);
   [[nodiscard]] Interest signal(int number, Callback callback);
 
-  /// Any thread: runs `task` on the loop's thread in its next pass.
+  /// Schedules `task` to run on the loop's thread in the next iteration. Thread-safe.
   void post(Callback task);
 
-  /// Waits for events (not at all if `poll`) and runs their callbacks: one pass.
+  /// Runs one loop iteration: waits for events, unless `non_blocking` is set, and runs their
+  /// callbacks.
   void run_once(bool poll);
 
  private:
@@ -71,7 +74,8 @@ class EventLoop {
   std::vector<Callback> posted_;
 };
 
-/// A timer that knows when it fires. Times are µs of one monotonic clock.
+/// A one-shot timer that tracks its deadline. All times are in microseconds and must come from the
+/// same monotonic clock.
 class Alarm {
  public:
   Alarm(EventLoop& loop, EventLoop::Callback ring)
@@ -81,6 +85,7 @@ class Alarm {
         })) {}
   Alarm(Alarm&&) = delete;
 
+  /// Returns true if the alarm is armed with a deadline at or before `us`.
   [[nodiscard]] bool fires_by(std::int64_t us) const noexcept { return at_us_ && *at_us_ <= us; }
   void set(std::int64_t at_us, std::int64_t now_us) {
     at_us_ = at_us;

@@ -12,10 +12,10 @@
 namespace vxs::logging {
 namespace {
 
-constexpr std::size_t kQueuedLines = 1024;  // 400 bytes each, written at the start
+constexpr std::size_t kQueuedLines = 1024;  // 400 bytes each, preallocated at start-up
 constexpr const char* kIdent = "xenstored";
 
-/// Signals are the main thread's business.
+/// Only the main thread handles signals.
 void block_signals() {
   sigset_t all;
   ::sigfillset(&all);

@@ -1,5 +1,5 @@
-// Where log lines go. The lines themselves are written with spdlog's functions (spdlog::info …);
-// bytes that a client chose pass through protocol::escaped() first.
+// Sets up the log destination. Messages are logged with spdlog's functions (spdlog::info() etc.).
+// Client-controlled bytes must be passed through protocol::escaped() first.
 #pragma once
 
 #include <cstdint>
@@ -7,16 +7,17 @@
 namespace vxs::logging {
 
 enum class Target : std::uint8_t {
-  kStandardError,  ///< foreground: time, level, text
-  kSyslog,         ///< daemon form: syslog or journal, ident xenstored, facility daemon (I8)
+  kStandardError,  ///< foreground mode: time, level and message
+  kSyslog,         ///< daemon mode: syslog or journald, ident xenstored, facility daemon (I8)
 };
 
-/// Installs spdlog's default logger. A thread of its own writes (a stalled journal or terminal
-/// must not stall the store), from a queue of 8,192 lines of which the oldest are dropped when it
-/// is full. Call it once, after daemonize(): threads do not survive a fork. Any thread logs.
+/// Installs spdlog's default logger, which any thread may then use. A background thread writes the
+/// messages, so that a stalled journald or terminal cannot block the daemon. Its queue holds 1,024
+/// messages and drops the oldest when it is full. Call this once, after daemonising, because
+/// threads do not survive fork().
 void start(Target target);
 
-/// Writes what is queued and ends the thread. Before exit.
+/// Flushes the queue and stops the background thread. Call this before exiting.
 void stop();
 
 }  // namespace vxs::logging

@@ -7,7 +7,7 @@
 namespace vxs::logging {
 namespace {
 
-// Types of blocks, and options in them.
+// Block types and option codes.
 constexpr std::uint32_t kSection = 0x0A0D0D0A;
 constexpr std::uint32_t kInterface = 1;
 constexpr std::uint32_t kPacket = 6;
@@ -15,10 +15,10 @@ constexpr std::uint16_t kEndOfOptions = 0;
 constexpr std::uint16_t kInterfaceName = 2;
 constexpr std::uint16_t kPacketFlags = 2;
 
-/// Type and length before the content, the length again behind it.
+/// The type and length fields precede the block body, and the length is repeated after it.
 constexpr std::size_t kAroundContent = 12;
 
-/// Numbers have the byte order of the host, which the section's first number shows.
+/// Appends an integer in host byte order, which readers detect from the section's byte-order magic.
 template <typename Number>
 void add(std::string& out, Number value) {
   static_assert(std::is_integral_v<Number>);
@@ -55,10 +55,10 @@ std::uint32_t number_at(std::string_view bytes, std::size_t at) noexcept {
 
 std::string section_block() {
   std::string content;
-  add(content, std::uint32_t{0x1A2B3C4D});  // shows the order of bytes
+  add(content, std::uint32_t{0x1A2B3C4D});  // byte-order magic
   add(content, std::uint16_t{1});           // version 1.0
   add(content, std::uint16_t{0});
-  add(content, std::int64_t{-1});  // its length is not known yet
+  add(content, std::int64_t{-1});  // section length: unspecified
   return block(kSection, content);
 }
 

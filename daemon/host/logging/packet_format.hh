@@ -1,5 +1,5 @@
-// The blocks of a pcapng file, which Wireshark reads (draft-ietf-opsawg-pcapng). Pure: values in,
-// bytes out.
+// Encodes the blocks of a pcapng capture file (draft-ietf-opsawg-pcapng) for Wireshark. These
+// functions perform no I/O.
 #pragma once
 
 #include <cstddef>
@@ -11,35 +11,40 @@
 
 namespace vxs::logging {
 
-/// Whose packets are the name of a client, a NUL, and a Xenstore message with its header:
-/// LINKTYPE_USER12, because no registered type of link has them. tools/wireshark/xenstore.lua reads
-/// them. Each has the name, because a dissector is not always told the interface.
+/// The link type of the capture: LINKTYPE_USER12, because there is no registered type for Xenstore.
+/// A packet consists of the client name, a NUL, and a Xenstore message including its header. The
+/// name is repeated in every packet because a dissector does not always have access to the
+/// interface. The dissector is tools/wireshark/xenstore.lua.
 inline constexpr std::uint16_t kXenstoreLink = 159;
 
-/// Wireshark refuses a file with a longer packet. Only long directories are longer, and are cut.
+/// Wireshark rejects a file that contains a longer packet. Only large directory replies exceed this
+/// size, and they are truncated.
 inline constexpr std::size_t kLongestPacket = 262'144;
-/// No block is longer.
+/// Upper bound on the size of any block, in bytes.
 inline constexpr std::size_t kLongestBlock = kLongestPacket + 64;
 
-/// Begins a file, or a part of one that has interfaces of its own.
+/// Returns a Section Header Block. It starts a file, or a new section with its own set of
+/// interfaces.
 [[nodiscard]] std::string section_block();
 
-/// Describes the next interface of the section, a client; they are numbered from 0. `name`:
-/// printable ASCII, less than 64 KiB.
+/// Returns an Interface Description Block. Each client is one interface, and interfaces are
+/// numbered from 0 within a section. `name` must be printable ASCII and shorter than 64 KiB.
 [[nodiscard]] std::string interface_block(std::string_view name);
 
 struct Packet {
   std::uint32_t interface;
-  std::string_view client;  ///< the name of the interface
-  bool inbound;             ///< it came to the daemon
-  std::int64_t time_us;     ///< since 1970
+  std::string_view client;  ///< the interface name
+  bool inbound;             ///< true if the daemon received the message
+  std::int64_t time_us;     ///< since the Unix epoch
   const protocol::Header& header;
   std::string_view payload;
 };
+/// Returns an Enhanced Packet Block.
 [[nodiscard]] std::string packet_block(const Packet& packet);
 
-/// Whether a file whose last kLongestBlock bytes are `end`, or all if it is shorter, ends with a
-/// whole block. Readers understand nothing behind half a block.
+/// Returns true if a file ends with a complete block. `tail` holds the last kMaxBlockBytes bytes of
+/// the file, or the whole file if it is shorter. Readers cannot parse anything that follows a
+/// partial block.
 [[nodiscard]] bool ends_with_block(std::string_view end) noexcept;
 
 }  // namespace vxs::logging

@@ -42,7 +42,7 @@ RateLimiter::Budget& RateLimiter::budget_of(std::uint64_t key, Clock::time_point
 }
 
 void RateLimiter::drop_idle(Clock::time_point now) {
-  // A full table is looked through once per interval at most: a flood of new keys stays O(1) each.
+  // Scan a full table at most once per interval, so that a flood of new keys costs O(1) per key.
   if (now - last_drop_ < options_.interval && last_drop_ != Clock::time_point{}) return;
   last_drop_ = now;
   std::erase_if(budgets_, [&](const auto& entry) {

@@ -1,6 +1,6 @@
-// Keeps guests and clients from flooding the log (conformance G6: one line in 10 s per domain, or
-// per kind of line): whatever one of them can cause again and again is written through this. Pure:
-// the clock comes in.
+// Prevents guests and clients from flooding the log (conformance G6: one line every 10 s per domain
+// or per kind of message). Every message that a client can trigger repeatedly must go through a
+// RateLimiter. The caller supplies the current time.
 #pragma once
 
 #include <chrono>
@@ -13,7 +13,7 @@
 
 namespace vxs::logging {
 
-/// At most `burst` lines per key and `interval`. Main thread, or one per thread.
+/// Allows at most `burst` lines per key in each `interval`. Not thread-safe.
 class RateLimiter {
  public:
   using Clock = std::chrono::steady_clock;
@@ -21,27 +21,29 @@ class RateLimiter {
   struct Options {
     Clock::duration interval = std::chrono::seconds(10);
     std::uint32_t burst = 1;
-    /// Keys remembered. One too many shares a budget with all others that are too many, so that
-    /// memory is bounded and many keys together cannot flood either.
+    /// Maximum number of keys tracked. Any further keys share a single budget, which bounds memory
+    /// usage and prevents flooding with many different keys.
     std::size_t max_keys = 4096;
   };
 
   RateLimiter();
   explicit RateLimiter(const Options& options);
 
-  /// Nothing: swallow the line. A number: write it, and mention, if it is not 0, how many lines of
-  /// this key were swallowed since the last one that was written.
+  /// Returns nullopt if the line must be suppressed. Otherwise returns the number of lines
+  /// suppressed for `key` since the last one that was logged; the caller should report that number
+  /// if it is not 0.
   [[nodiscard]] std::optional<std::uint64_t> admit(std::uint64_t key, Clock::time_point now);
 
-  /// The same for a whole line: `sentence` as it is to be written, with how many were swallowed.
+  /// Like admit(), but returns the text to log: `message`, followed by the number of suppressed
+  /// lines if there were any.
   [[nodiscard]] std::optional<std::string> line(std::uint64_t key, Clock::time_point now,
                                                 std::string_view sentence);
-  /// Of Clock, as the daemon's core has it.
+  /// Converts the server's monotonic time in microseconds to a Clock::time_point.
   [[nodiscard]] static Clock::time_point at(std::int64_t monotonic_us) noexcept {
     return Clock::time_point(std::chrono::microseconds(monotonic_us));
   }
 
-  /// Forgets a key, of a connection that is gone, say.
+  /// Stops tracking a key, for example after its connection has closed.
   void forget(std::uint64_t key);
 
  private:

@@ -23,11 +23,11 @@ namespace vxs::logging {
 namespace {
 
 constexpr std::string_view kOpeningLine = "\n***\n";
-/// The disk is looked at once for so many bytes.
+/// Number of bytes written between checks of the free disk space.
 constexpr std::uint64_t kBytesPerLook = 1U << 20;
 constexpr std::uint32_t kPacketMib = 64;
 
-/// Non-blocking: a FIFO without a reader must not stop the daemon.
+/// Uses O_NONBLOCK so that a FIFO without a reader cannot block the daemon.
 int open_for_append(const std::string& file) {
   constexpr int kFlags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NOCTTY | O_NONBLOCK;
   return ::open(file.c_str(), kFlags, 0600);
@@ -42,7 +42,7 @@ std::string last_bytes(const std::string& file, std::uint64_t size, std::uint64_
   return bytes;
 }
 
-/// The directory of relative names is the daemon's own business (I12); others are not.
+/// The daemon creates the default log directory (I12), but no other directory for a trace file.
 void make_log_directory(const std::string& directory) {
   std::error_code ignored;
   if (std::filesystem::create_directories(directory, ignored)) {
@@ -70,7 +70,7 @@ void TraceFile::io(const TraceMessage& message, const std::function<std::string(
 
 void TraceFile::write_packet(const TraceMessage& message,
                              const std::function<std::string()>& describe) {
-  // A message is there when all of it has left.
+  // Capture an outgoing message only once it has been sent completely.
   if (message.direction == TraceDirection::kOutStart) return;
   if (message.direction == TraceDirection::kOutError) return;
   const auto [found, is_new] = interfaces_.try_emplace(message.connection);
@@ -86,7 +86,8 @@ void TraceFile::write_packet(const TraceMessage& message,
                           .time_us = message.time_us,
                           .header = message.header,
                           .payload = message.payload});
-  // write() may begin another section, which has described nobody.
+  // A successful write() may rotate the file and clear interfaces_, invalidating `interface`. After
+  // a failed write, unregister a new interface because its block is not in the file.
   if (write(blocks) || !is_new) return;
   interfaces_.erase(message.connection);
   --next_interface_;
@@ -97,7 +98,7 @@ void TraceFile::created(std::string_view what, const void* object) {
 }
 
 void TraceFile::destroyed(std::string_view what, const void* object) {
-  if (packets_) interfaces_.erase(object);  // the next connection may get its address
+  if (packets_) interfaces_.erase(object);  // a later connection may reuse the address
   if (wants(TraceSwitch::kObj)) write(trace_object_line(false, what, object));
 }
 
@@ -232,7 +233,8 @@ void TraceFile::take_back(std::size_t bytes) noexcept {
   struct stat file {};
   const bool taken = ::fstat(fd_, &file) == 0 && S_ISREG(file.st_mode) &&
                      ::ftruncate(fd_, file.st_size - static_cast<off_t>(bytes)) == 0;
-  // A reader of a pipe would understand nothing that follows.
+  // If the partial block cannot be removed, as with a pipe, the reader cannot parse anything after
+  // it.
   if (!taken && packets_) close();
 }
 

@@ -1,4 +1,5 @@
-// The trace file: -T, --trace-control, CONTROL log and logfile, SIGHUP (conformance I1, I10, H2).
+// The trace file, which is controlled by -T, --trace-control, CONTROL log, CONTROL logfile and
+// SIGHUP (conformance I1, I10, H2).
 #pragma once
 
 #include <cstdint>
@@ -16,94 +17,102 @@
 
 namespace vxs::logging {
 
-/// What is traced, and how much of it is kept.
+/// Limits on the scope and size of a trace.
 struct TraceLimits {
-  /// Only messages of this domain; nothing: of all.
+  /// If set, only this domain's messages are traced.
   std::optional<DomId> domid{};
-  /// A file that is as large becomes FILE.old, in the place of the one before, and a new one is
-  /// begun. 0: never. Nothing: 64 MiB for packets, never for text.
+  /// Size at which the file is rotated: it is renamed to FILE.old, replacing any previous one, and
+  /// a new file is started. 0 disables rotation. The default is 64 MiB for a packet capture and no
+  /// rotation for a text trace.
   std::optional<std::uint32_t> mib{};
 };
 
-/// A message that came or went.
+/// A received or sent message.
 struct TraceMessage {
   TraceDirection direction;
-  const void* connection;  ///< only tells connections apart
+  const void* connection;  ///< opaque identifier, never dereferenced
   DomId domid;
   const protocol::Header& header;
   std::string_view payload;
-  std::int64_t time_us;  ///< since 1970
+  std::int64_t time_us;  ///< since the Unix epoch
 };
 
-/// A file whose name ends with ".pcapng" gets packets for Wireshark, one for each message, and
-/// nothing else. Any other gets the lines of the C daemon.
+/// Writes the trace. If the file name ends in ".pcapng", the file is a packet capture for
+/// Wireshark, with one packet per message and no other events. Otherwise it is a text file in C
+/// xenstored's format.
 ///
-/// Main thread only. Costs one test of a byte per call site while it is off. A failed write is
-/// counted and otherwise ignored: tracing never stops the daemon. Guests decide how much there is
-/// to be traced, so a line that does not leave store::KeepFree of its file system to others counts
-/// as failed.
+/// Main thread only. While tracing is off, each call site costs a single byte test. Failed writes
+/// are counted and otherwise ignored, so tracing never stops the daemon. Because guests control the
+/// volume of the trace, a write that would use up the free space reserved by store::KeepFree is
+/// dropped and counted as failed.
 class TraceFile {
  public:
-  /// Relative file names are under `log_dir` (I12). Nothing is opened yet.
+  /// Relative file names are resolved against `log_dir` (I12). Does not open a file.
   explicit TraceFile(std::string log_dir);
   ~TraceFile();
   TraceFile(const TraceFile&) = delete;
   TraceFile& operator=(const TraceFile&) = delete;
 
-  /// Is it worth building such a line? Ask before collecting anything for one.
+  /// Returns true if this kind of line is being traced. Check it before gathering the data for a
+  /// line.
   [[nodiscard]] bool wants(TraceSwitch which) const noexcept {
     return (active_ & static_cast<std::uint8_t>(which)) != 0;
   }
-  /// All that wants() says, as bits.
+  /// Returns a bit mask of the switches for which wants() is true.
   [[nodiscard]] std::uint8_t wanted() const noexcept { return active_; }
 
-  /// Each writes one line if wants() says so. `describe` names the connection, in ASCII; packets
-  /// ask it once for each connection.
+  /// Each of these functions writes one line if the corresponding switch is active. `describe`
+  /// returns the connection's name in ASCII; a packet capture calls it once per connection.
   void io(const TraceMessage& message, const std::function<std::string()>& describe);
   void created(std::string_view what, const void* object);
   void destroyed(std::string_view what, const void* object);
   void text(TraceSwitch which, std::string_view text);
 
-  /// Names the file and opens it: append, mode 0600, with a "***" line (-T, CONTROL logfile). A
-  /// former one is closed; if the new one cannot be opened, tracing is off and the name is kept
-  /// for "on". Empty names and NULs: kInval. Other errors: as open() says.
+  /// Closes the current file, opens `name` for appending with mode 0600, and writes a "***" line
+  /// (-T, CONTROL logfile). If the file cannot be opened, tracing is turned off but the name is
+  /// retained for control("on"). Returns kInval if the name is empty or contains a NUL, or else any
+  /// error from open().
   [[nodiscard]] tl::expected<void, protocol::Error> set_file(std::string_view name,
                                                              TraceLimits limits = {});
 
-  /// Where relative names begin from now on.
+  /// Sets the directory against which later relative names are resolved.
   void set_log_dir(std::string log_dir) { log_dir_ = std::move(log_dir); }
 
-  /// CONTROL log's argument: "on" (opens the file again; kInval if none was ever named), "off"
-  /// (closes it), "+sw" or "-sw" (kInval for anything else).
+  /// Executes the argument of CONTROL log: "on" reopens the file, "off" closes it, and "+SWITCH" or
+  /// "-SWITCH" sets a switch. Returns kInval for any other argument, and for "on" if no file name
+  /// has been set.
   [[nodiscard]] tl::expected<void, protocol::Error> control(std::string_view argument);
 
-  /// CONTROL log without argument: "Log switch settings:\n" and a line "obj: on\n" per switch.
+  /// Returns the reply to CONTROL log without an argument: "Log switch settings:\n", followed by
+  /// one line such as "obj: on\n" per switch.
   [[nodiscard]] std::string settings_text() const;
 
-  /// SIGHUP: opens the file again, if one is open (log rotation). On failure tracing goes off and
-  /// the result says why.
+  /// Reopens the file, if one is open, for log rotation (SIGHUP). On failure, turns tracing off and
+  /// returns the error.
   [[nodiscard]] tl::expected<void, protocol::Error> reopen();
 
-  /// Appends any text, for memreport without a file (H2). kInval if no trace is open that has text.
+  /// Appends arbitrary text, for CONTROL memreport without a file name (H2). Returns kInval unless
+  /// a text trace is open.
   [[nodiscard]] tl::expected<void, protocol::Error> append(std::string_view text);
 
   [[nodiscard]] bool is_open() const noexcept { return fd_ >= 0; }
-  /// The absolute name; empty if none was ever set.
+  /// The absolute path of the file, or an empty string if no name has been set.
   [[nodiscard]] const std::string& file() const noexcept { return file_; }
   [[nodiscard]] const TraceLimits& limits() const noexcept { return limits_; }
-  /// Lines and packets lost since the start, for `vxs status`.
+  /// Number of lines and packets dropped since start-up, for `vxs status`.
   [[nodiscard]] std::uint64_t lost_lines() const noexcept { return lost_lines_; }
 
  private:
   [[nodiscard]] tl::expected<void, protocol::Error> open();
-  /// Bytes after which a file becomes FILE.old.
+  /// Size in bytes at which the file is rotated, or 0 if there is no limit.
   [[nodiscard]] std::uint64_t size_limit() const noexcept;
-  /// Whether the file that is there cannot be gone on with.
+  /// Returns true if the existing file has reached the size limit or ends with a partial pcapng
+  /// block.
   [[nodiscard]] bool is_finished() const;
   void write_packet(const TraceMessage& message, const std::function<std::string()>& describe);
-  /// False: it is lost.
+  /// Returns false if the data was dropped.
   bool write(std::string_view line);
-  /// Takes the last bytes back: half a line, or half a packet.
+  /// Truncates the last `bytes` bytes, which are a partially written line or packet.
   void take_back(std::size_t bytes) noexcept;
   [[nodiscard]] bool has_room(std::size_t bytes) noexcept;
   void close() noexcept;
@@ -112,20 +121,20 @@ class TraceFile {
   std::string log_dir_;
   std::string file_;
   TraceLimits limits_;
-  bool packets_ = false;  ///< by the name of the file
+  bool packets_ = false;  ///< true if the file name ends in ".pcapng"
   struct Interface {
     std::uint32_t number;
     std::string name;
   };
-  /// The connections that the file describes since it was opened.
+  /// Connections for which an interface block has been written since the file was opened.
   std::map<const void*, Interface> interfaces_;
   std::uint32_t next_interface_ = 0;
   int fd_ = -1;
   std::uint8_t switches_ = kDefaultTraceSwitches;
-  std::uint8_t active_ = 0;  ///< what is written of switches_: nothing unless a file is open
+  std::uint8_t active_ = 0;  ///< the switches in effect; 0 unless a file is open
   std::uint64_t lost_lines_ = 0;
-  std::uint64_t room_ = 0;  ///< bytes that may be written before the next look at the disk
-  std::uint64_t left_ = 0;  ///< bytes that may be written before the file becomes FILE.old
+  std::uint64_t room_ = 0;  ///< bytes that may be written before free space is checked again
+  std::uint64_t left_ = 0;  ///< bytes that may be written before the file is rotated
 };
 
 }  // namespace vxs::logging

@@ -1,4 +1,4 @@
-// Arguments and environments as execve() and posix_spawn() take them.
+// Builds argv and envp arrays for execve() and posix_spawn().
 #pragma once
 
 #include <string>
@@ -6,7 +6,8 @@
 
 namespace vxs::process {
 
-/// A pointer to each of `strings`, and a null pointer. They are good while `strings` is unchanged.
+/// Returns a null-terminated array of pointers into `strings`. The pointers remain valid until
+/// `strings` is modified or destroyed.
 [[nodiscard]] inline std::vector<char*> c_strings(std::vector<std::string>& strings) {
   std::vector<char*> pointers;
   pointers.reserve(strings.size() + 1);

@@ -19,15 +19,17 @@ struct CrashRecord {
   std::uint64_t series = 0;   ///< crashes in the latest series
   std::int64_t first_us = 0;  ///< first crash of that series
   std::int64_t last_us = 0;
-  std::string cause;  ///< of the last crash, such as "signal 11, SIGSEGV"
+  std::string cause;  ///< cause of the last crash, such as "signal 11, SIGSEGV"
 };
 
 [[nodiscard]] std::string crash_record_path(const std::string& socket);
 
-/// A missing or malformed file is an empty record. Error: an errno.
+/// Returns an empty record if the file is missing or malformed, and an errno value for other
+/// errors.
 [[nodiscard]] tl::expected<CrashRecord, int> read_crash_record(const std::string& path);
 
-/// Adds a crash and replaces the file atomically. `cause` is a single line. Error: an errno.
+/// Adds a crash to the record and replaces the file atomically. `cause` must be a single line.
+/// Returns an errno value on failure.
 [[nodiscard]] tl::expected<void, int> record_crash(const std::string& path, std::int64_t time_us,
                                                    std::string_view cause);
 

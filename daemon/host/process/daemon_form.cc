@@ -15,7 +15,7 @@
 namespace vxs::process {
 namespace {
 
-// The first byte on the pipe says what follows: nothing, or the text of the failure.
+// The first byte on the pipe is the result. kFailed is followed by the error message.
 constexpr char kReady = 'R';
 constexpr char kFailed = 'F';
 
@@ -26,7 +26,7 @@ void write_all(int fd, std::string_view bytes) noexcept {
   while (!bytes.empty()) {
     const ssize_t written = ::write(fd, bytes.data(), bytes.size());
     if (written < 0 && errno == EINTR) continue;
-    if (written <= 0) return;  // nobody is left to tell
+    if (written <= 0) return;  // the reader has exited
     bytes.remove_prefix(static_cast<std::size_t>(written));
   }
 }
@@ -49,7 +49,7 @@ std::string read_until_ready_or_end(int fd) {
   return said;
 }
 
-/// How the daemon, whose subreaper we are, ended.
+/// Reaps the daemon, for which this process is the subreaper, and describes how it terminated.
 std::string describe_death() {
   int status = 0;
   while (::waitpid(-1, &status, 0) < 0 && errno == EINTR) {
@@ -62,7 +62,7 @@ std::string describe_death() {
          " while it started";
 }
 
-/// The calling process: it only waits and passes the outcome on.
+/// Runs in the original process: waits for the result of start-up and exits accordingly.
 [[noreturn]] void wait_as_parent(int from_daemon, pid_t first_child) {
   while (::waitpid(first_child, nullptr, 0) < 0 && errno == EINTR) {
   }
@@ -94,7 +94,8 @@ StartResult<Startup> Startup::in_background() {
   if (::pipe2(ends, O_CLOEXEC) != 0) return start_error("cannot create a pipe", errno);
   const Descriptor read_end(ends[0]);
   Descriptor write_end(ends[1]);
-  // The daemon becomes our child when its parent, the first child, goes: so we learn how it dies.
+  // Become a subreaper, so that the daemon is reparented to this process when the first child exits
+  // and its exit status can be collected.
   (void)::prctl(PR_SET_CHILD_SUBREAPER, 1);
   const pid_t first = ::fork();
   if (first < 0) return start_error("cannot fork", errno);
@@ -102,7 +103,8 @@ StartResult<Startup> Startup::in_background() {
     write_end.reset();
     wait_as_parent(read_end.get(), first);
   }
-  // First child: a new session, then a second fork, so that no terminal can become ours.
+  // In the first child: start a new session and fork again, so that the daemon can never acquire a
+  // controlling terminal.
   const pid_t second = ::setsid() < 0 ? -1 : ::fork();
   if (second < 0) {
     const int error = errno;

@@ -1,4 +1,5 @@
-// Foreground or daemon form, and what the waiting parent is told (conformance I5, I8).
+// Runs the process in the foreground or as a daemon, and reports the result of start-up to the
+// waiting parent (conformance I5, I8).
 #pragma once
 
 #include <string_view>
@@ -8,25 +9,26 @@
 
 namespace vxs::process {
 
-/// Tells the parent that waits how the start of the daemon ended. In the foreground there is no
-/// such parent.
+/// Reports the success or failure of start-up to the parent process, which waits for it in daemon
+/// mode. In foreground mode there is no waiting parent.
 class Startup {
  public:
-  /// -N: stays in the process. Directory and descriptors stay as they are.
+  /// Foreground mode (-N). Does not fork, and leaves the working directory and descriptors
+  /// unchanged.
   [[nodiscard]] static Startup in_foreground();
 
-  /// Daemon form: forks twice, setsid, chdir "/". Returns in the daemon only. The process that
-  /// called waits until the daemon said succeed(), and exits 0; after fail() it prints the text
-  /// and exits 1, as it does if the daemon dies before. Call it before any thread is started.
-  /// Errors (in the calling process): no pipe, no fork.
+  /// Daemon mode. Forks twice, calls setsid() and changes to "/". On success, returns only in the
+  /// daemon. The original process waits and exits with status 0 after succeed(). It prints an error
+  /// and exits with status 1 after fail(), or if the daemon terminates first. Call this before
+  /// starting any thread. Returns an error in the original process if pipe2() or fork() fails.
   [[nodiscard]] static StartResult<Startup> in_background();
 
-  /// Socket and pid file are ready. In daemon form standard input, output and error become
-  /// /dev/null, then the parent is released. Once.
+  /// Reports that the socket and pid file are ready. In daemon mode, redirects standard input,
+  /// output and error to /dev/null and then releases the parent. Call this only once.
   void succeed();
 
-  /// Prints the text on the standard error of the parent that waits ("xenstored: <text>\n"). The
-  /// caller exits with status 1.
+  /// Prints "vxenstored: <text>\n" on standard error, through the waiting parent if there is one.
+  /// The caller must then exit with status 1.
   void fail(std::string_view text);
 
   [[nodiscard]] bool background() const noexcept { return static_cast<bool>(to_parent_); }
@@ -36,17 +38,17 @@ class Startup {
   Descriptor to_parent_;
 };
 
-/// Whether this daemon, or its supervisor, is of the daemon form and so has no terminal. The answer
-/// is in the environment, so that processes that are started later inherit it.
+/// Returns true if this process or its supervisor runs in daemon mode and therefore has no
+/// terminal. The flag is stored in the environment so that child processes inherit it.
 [[nodiscard]] bool supervisor_in_daemon_form() noexcept;
-/// The supervisor, before it starts the daemon.
+/// Sets the daemon mode flag. The supervisor calls this before it starts the daemon.
 void name_daemon_form();
 
-/// For a daemon that has no terminal any more.
+/// Redirects standard input, output and error to /dev/null.
 void standard_descriptors_to_null() noexcept;
 
-/// What both forms need first: descriptors 0 to 2 are open (on /dev/null if need be, or the first
-/// files opened would become standard error), umask 077.
+/// Sets the umask to 077 and opens /dev/null on any of descriptors 0 to 2 that are closed, so that
+/// a file opened later cannot become standard error. Call this first in both modes.
 void normalise_process();
 
 }  // namespace vxs::process

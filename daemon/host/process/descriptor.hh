@@ -1,4 +1,4 @@
-// Owner of a file descriptor.
+// RAII wrapper for a file descriptor.
 #pragma once
 
 #include <unistd.h>
@@ -7,7 +7,7 @@
 
 namespace vxs::process {
 
-/// Closes its descriptor when it goes. Movable, not copyable. -1 is "none".
+/// Owns a file descriptor and closes it on destruction. Move-only. An empty Descriptor holds -1.
 class Descriptor {
  public:
   Descriptor() = default;

@@ -23,8 +23,9 @@ std::string parent_of(const std::string& path) {
   return std::filesystem::path(path).parent_path().string();
 }
 
-/// A power cut must not take a new directory with what was synced in it. A disk that fails here
-/// fails at the first record, too.
+/// Syncs the parent of a new directory, so that a power failure cannot lose the directory together
+/// with the files that were synced in it. Errors are ignored because a failing disk is detected
+/// when the first record is written.
 void sync_name(const std::string& directory) {
   const Descriptor parent(::open((directory + "/..").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (parent) (void)::fsync(parent.get());
@@ -39,7 +40,7 @@ StartResult<void> make_directory(const std::string& path, mode_t mode) {
     const std::string name = so_far.string();
     if (is_directory(name)) continue;
     if (::mkdir(name.c_str(), mode) == 0) {
-      // mkdir() obeys the umask, but every user must be able to reach the run directory.
+      // mkdir() applies the umask, but the run directory must be accessible to all users.
       if (::chmod(name.c_str(), mode) != 0) return start_error("cannot chmod " + name, errno);
       sync_name(name);
     } else if (const int error = errno; error != EEXIST || !is_directory(name)) {

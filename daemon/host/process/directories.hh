@@ -1,4 +1,4 @@
-// The directories the daemon needs (conformance A3, I12).
+// Creates the directories that the daemon needs (conformance A3, I12).
 #pragma once
 
 #include <sys/types.h>
@@ -10,16 +10,17 @@
 
 namespace vxs::process {
 
-/// Of the state and the journal directory.
+/// Mode of the state and journal directories.
 inline constexpr mode_t kPrivateDirectory = 0700;
 
-/// mkdir -p. A new directory gets exactly `mode`, whatever the umask. An existing one stays as it
-/// is. Errors: cannot create; the name exists and is no directory.
+/// Like mkdir -p. New directories get exactly `mode`, regardless of the umask; existing ones are
+/// not modified. Fails if a directory cannot be created or a component exists but is not a
+/// directory.
 [[nodiscard]] StartResult<void> make_directory(const std::string& path, mode_t mode);
 
-/// Run directory and the socket's and the pid file's directories, 0755 (A3). State and journal
-/// directory are made when they are locked (instance.hh), the trace file's when the trace is
-/// opened. Errors: as above.
+/// Creates the run directory and the parent directories of the socket and pid file with mode 0755
+/// (A3). The state and journal directories are created when they are locked (instance.hh), and the
+/// log directory when the trace file is opened. Fails as make_directory() does.
 [[nodiscard]] StartResult<void> prepare_directories(const config::Config& config);
 
 }  // namespace vxs::process

@@ -11,14 +11,14 @@
 namespace vxs::process {
 namespace {
 
-/// Linkers put notes behind the headers of the file.
+/// Linkers place notes directly after the ELF headers.
 constexpr std::size_t kBeginning = 64 * 1024;
 constexpr std::string_view kName(kElfNoteName, sizeof kElfNoteName);
 constexpr std::size_t kContentAt = (kName.size() + 3) / 4 * 4;
 
 }  // namespace
 
-static_assert(sizeof(ElfNote) == 20, "the content of the note");
+static_assert(sizeof(ElfNote) == 20, "ElfNote must match the note's descriptor");
 
 std::optional<ElfNote> read_elf_note(int fd) {
   std::string file(kBeginning, '\0');

@@ -1,7 +1,8 @@
-// The note by which a vxenstored's program file tells that it is one, and which states it knows.
+// The ELF note that identifies a binary as vxenstored and lists the format versions it supports.
 //
-// A note as in elf(5), in a PT_NOTE segment: name "vxenstored", type 1, and as its content five
-// words of 32 bits, in this order. Later versions may add words behind them.
+// The note is stored in a PT_NOTE segment as described in elf(5). Its name is "vxenstored", its
+// type is 1, and its descriptor consists of the five 32-bit words of ElfNote. Later versions may
+// append more words.
 #pragma once
 
 #include <cstdint>
@@ -13,19 +14,19 @@ inline constexpr char kElfNoteName[] = "vxenstored";
 inline constexpr std::uint32_t kElfNoteType = 1;
 
 struct ElfNote {
-  std::uint32_t layout = 1;  ///< of the note; these words, and what comes behind them
-  /// Of what a daemon leaves to its successor: journal, checkpoint, state beside the tree. Raised
-  /// when older programs cannot go on with what newer ones write.
+  std::uint32_t layout = 1;  ///< version of the note's layout, including any appended words
+  /// Version of the state that a daemon passes to its successor: journal, checkpoint and system
+  /// state. Incremented when older binaries can no longer use the state that newer ones write.
   std::uint32_t state_format = 0;
   std::uint32_t session_area = 0;         ///< session_layout::kVersion
   std::uint32_t protocol = 0;             ///< supervisor::kProtocolVersion
-  std::uint32_t oldest_session_area = 0;  ///< session_layout::kOldestVersion: what it takes up, too
+  std::uint32_t oldest_session_area = 0;  ///< session_layout::kOldestVersion (oldest readable)
   friend bool operator==(const ElfNote&, const ElfNote&) = default;
 };
 
-/// The note of the program file `fd`, at whose position nothing changes. Nothing: it is no ELF
-/// file, or has no such note within its first 64 KiB. A file that is changed meanwhile gives some
-/// answer.
+/// Reads the note from the binary `fd` without changing the file offset. Returns nullopt if the
+/// file is not an ELF file or has no such note in its first 64 KiB. If the file is modified
+/// concurrently, the result is unspecified.
 [[nodiscard]] std::optional<ElfNote> read_elf_note(int fd);
 
 }  // namespace vxs::process

@@ -10,7 +10,7 @@
 namespace vxs::process {
 namespace {
 
-/// A read lock where the file is open for reading only.
+/// Describes a write lock on the whole file, or a read lock if `fd` is read-only.
 struct flock whole_file(int fd) {
   struct flock lock {};
   lock.l_type = (::fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDONLY ? F_RDLCK : F_WRLCK;
@@ -18,8 +18,9 @@ struct flock whole_file(int fd) {
   return lock;
 }
 
-/// True if `path` still names the open file: its last holder may have removed it between our
-/// open() and our lock, and a lock on a file without a name protects nothing.
+/// Returns true if `path` still refers to the open file. The previous holder may have unlinked the
+/// file between our open() and fcntl() calls, and a lock on an unlinked file excludes no other
+/// process.
 bool still_named(int fd, const std::string& path) {
   struct stat opened {};
   struct stat named {};
@@ -29,8 +30,8 @@ bool still_named(int fd, const std::string& path) {
 
 Descriptor open_file(const std::string& path) {
   Descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
-  // On a read-only file system the state can still be served, and the kernel gives a lock against
-  // those who write.
+  // The state can still be served from a read-only file system. A read lock is enough to exclude
+  // writers.
   if (!file && errno == EROFS) {
     file.reset(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
     if (!file) errno = EROFS;
@@ -72,8 +73,9 @@ StartResult<FileLock> FileLock::acquire(const std::string& path, const std::stri
     } else if (errno != EACCES && errno != EAGAIN) {
       return start_error("cannot lock " + resource + " " + path, errno);
     }
-    // Held, or the name was replaced under us. Nobody holds it any more: 0, an unknown holder.
-    if (patience == nullptr) {  // to find out who takes a while
+    // Either the lock is held or the file was replaced. If there is no holder any more,
+    // lock_holder() returns 0, which is treated as an unknown holder.
+    if (patience == nullptr) {  // identifying the holder would be too slow
       return start_error(resource + " " + path + " is in use by another process");
     }
     const pid_t holder = lock_holder(path);

@@ -1,4 +1,4 @@
-// A lock file that a daemon and its supervisor hold together.
+// A lock file shared between the daemon and its supervisor.
 #pragma once
 
 #include <string>
@@ -10,29 +10,32 @@ namespace vxs::process {
 
 class HolderPatience;
 
-/// Holds a write lock on a whole file for as long as any process has the descriptor: the lock
-/// belongs to the open file (F_OFD_SETLK), not to a process. So a supervisor that keeps the
-/// descriptor keeps others away while it starts the daemon again. The lock excludes POSIX locks
-/// too, such as the C daemon's on its pid file (I8).
+/// A write lock on a whole file. The lock belongs to the open file description (F_OFD_SETLK), so it
+/// is held for as long as any process has the descriptor open. This lets the supervisor exclude
+/// other instances while it restarts the daemon. The lock also conflicts with POSIX locks, such as
+/// the one that C xenstored takes on its pid file (I8).
 class FileLock {
  public:
-  /// Opens or creates (0600) `path` and locks it. `kept`: the descriptor of a lock that a
-  /// supervisor kept; it is used if `path` still names its file. `resource` is for the error:
-  /// "<resource> <path> is in use by pid …". A holder that is just being killed is waited for
-  /// (holder.hh). Errors: system calls, with their code; held by another process, without one.
+  /// Opens `path`, creating it with mode 0600 if necessary, and locks it. `inherited` is a lock
+  /// descriptor received from the supervisor; it is reused if `path` still refers to the same file.
+  /// Waits if the current holder is exiting (lock_holder.hh).
+  ///
+  /// If a system call fails, StartError::code is its errno. If another process holds the lock, the
+  /// code is 0 and the message is "<resource> <path> is in use by pid …".
   [[nodiscard]] static StartResult<FileLock> acquire(const std::string& path,
                                                      const std::string& resource,
                                                      Descriptor kept = {});
-  /// The same, but never waits.
+  /// Like acquire(), but never waits.
   [[nodiscard]] static StartResult<FileLock> acquire_now(const std::string& path,
                                                          const std::string& resource);
 
-  /// True if `path` still names the locked file: somebody may have removed it, and another daemon
-  /// may have locked one of its own there.
+  /// Returns true if `path` still refers to the locked file. The file may have been deleted, and
+  /// another daemon may have created and locked a new one at the same path.
   [[nodiscard]] bool is_at(const std::string& path) const noexcept;
   [[nodiscard]] int fd() const noexcept { return file_.get(); }
 
-  /// Lets a lock go for all who have the descriptor `fd` (-1: nothing to do), and stay without it.
+  /// Releases the lock for all processes that share the descriptor `fd`, without closing it. Does
+  /// nothing if `fd` is -1.
   static void release(int fd) noexcept;
 
  private:

@@ -12,22 +12,24 @@ namespace {
 
 constexpr int kMapped = 1 << 20;
 constexpr int kKeptAtTheEnd = 1 << 20;
-constexpr int kGrowth = 128 << 10;  // glibc's own
+constexpr int kGrowth = 128 << 10;  // glibc's default
 
 constexpr std::uintptr_t kLargePage = 2 << 20;
-/// Address space, not memory: only what is used of it is there.
+/// This only reserves address space. Pages are allocated when they are first touched.
 constexpr int kReserved = 64 << 20;
-constexpr int kLargestInTheHeap = 32 << 20;  // glibc takes no more
+constexpr int kLargestInTheHeap = 32 << 20;  // the maximum that glibc accepts
 
 std::uintptr_t heap_end() noexcept { return reinterpret_cast<std::uintptr_t>(::sbrk(0)); }
 
-/// The heap looks at its end when a large block is taken or freed.
+/// Makes malloc grow or trim the top of the heap, which it only does when a large block is
+/// allocated or freed.
 void adjust_end() noexcept {
   void* volatile block = std::malloc(kMapped - 4096);
   std::free(block);
 }
 
-/// Where a block begins that none of the free ones between others has room for.
+/// Returns the address of the next allocation that is too large for any of the free chunks inside
+/// the heap.
 std::uintptr_t end_of_blocks() noexcept {
   void* volatile block = std::malloc(kGrowth / 2);
   const auto begin = reinterpret_cast<std::uintptr_t>(block);
@@ -49,17 +51,19 @@ LargePages::LargePages() noexcept {
   (void)mallopt(M_MMAP_THRESHOLD, kLargestInTheHeap);
   (void)mallopt(M_TRIM_THRESHOLD, 2 * kReserved);
   (void)mallopt(M_TOP_PAD, kReserved);
-  // adjust_end() writes behind its block, and what has one small page becomes no large one.
+  // adjust_heap_top() writes just past its block, and a range that already contains a small page
+  // cannot become a huge page. Start the huge pages beyond that point.
   const std::uintptr_t first = (heap_end() + kMapped + kLargePage - 1) / kLargePage * kLargePage;
   adjust_end();
-  // Once: where there is not as much address space, no block may fail for want of it.
+  // Use the large padding only once, so that later allocations cannot fail if address space is
+  // limited.
   (void)mallopt(M_TOP_PAD, kGrowth);
   const std::uintptr_t last = heap_end() / kLargePage * kLargePage;
   if (last <= first || last - first > 2 * std::uintptr_t{kReserved}) return;
   begin_ = reinterpret_cast<void*>(first);
   size_ = last - first;
   (void)::madvise(begin_, size_, MADV_HUGEPAGE);
-  // What is allocated next lies where the heap ends by now, 1 to 3 MiB before these.
+  // The next allocation would be placed 1 to 3 MiB before the huge pages, so fill that gap.
   const std::uintptr_t next = end_of_blocks();
   if (next < first) before_ = std::malloc(first - next);
 }
@@ -68,7 +72,7 @@ LargePages::~LargePages() {
   std::free(before_);
   bound_heaps();
   adjust_end();
-  // Or the kernel would fill the holes that blocks leave again.
+  // Otherwise the kernel would repopulate pages that were freed and trimmed.
   if (size_ != 0) (void)::madvise(begin_, size_, MADV_NOHUGEPAGE);
 }
 

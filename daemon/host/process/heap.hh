@@ -1,26 +1,30 @@
-// Tunes malloc: how much freed memory its heaps keep, and large pages during a start.
+// Tunes glibc's malloc: limits the freed memory that it retains and uses huge pages during
+// start-up.
 #pragma once
 
 #include <cstddef>
 
 namespace vxs::process {
 
-/// Call it at the beginning of main(). By default malloc raises its thresholds, up to 64 MiB,
-/// whenever a large block is freed, so one peak decides how much memory the process keeps at rest.
-/// This fixes the thresholds: blocks of a mebibyte are mapped one by one, and one mebibyte stays
-/// free at the end of a heap.
+/// Fixes malloc's thresholds: allocations of 1 MiB or more are mapped individually, and at most 1
+/// MiB of free memory is retained at the top of a heap. By default malloc raises these thresholds,
+/// up to 64 MiB, whenever a large block is freed, so a single peak would determine the idle memory
+/// usage. Call this at the start of main().
 void bound_heaps() noexcept;
 
-/// Gives whole free pages between blocks in use back, too. Other threads that allocate memory wait
-/// meanwhile: for long after a peak, hardly at all otherwise. Any thread.
+/// Returns free pages to the kernel, including those between allocated blocks. Thread-safe. Other
+/// threads that allocate block during the call, which is slow after a peak in memory usage and fast
+/// otherwise.
 void trim_heaps() noexcept;
 
-/// While this object lives, the main thread allocates in large pages (2 MiB on x86). A start with
-/// 1,000 domains fills some 16 MiB while every client waits. Large pages make that 10 page faults
-/// instead of 4,000, each of which takes up to 10 µs below a hypervisor. Afterwards the heap is
-/// that of bound_heaps() again. It keeps its memory, with a hole before the first large page that
-/// stays untouched until something of up to 3 MiB fits there. Where the system gives no large
-/// pages, nothing changes.
+/// Makes the main thread allocate from transparent huge pages (2 MiB on x86) for the lifetime of
+/// this object. Starting with 1,000 domains touches about 16 MiB while all clients are waiting.
+/// Huge pages reduce that from 4,000 page faults to 10, and each fault takes up to 10 µs under a
+/// hypervisor.
+///
+/// The destructor restores the settings of limit_heaps(). The heap keeps its memory, including a
+/// gap of up to 3 MiB before the first huge page, which stays untouched until a later allocation
+/// uses it. Has no effect if the system does not provide huge pages.
 class LargePages {
  public:
   LargePages() noexcept;
@@ -29,7 +33,7 @@ class LargePages {
   LargePages& operator=(const LargePages&) = delete;
 
  private:
-  void* before_ = nullptr;  // the heap's end up to begin_, which nobody writes to
+  void* before_ = nullptr;  // untouched allocation from the top of the heap to begin_
   void* begin_ = nullptr;
   std::size_t size_ = 0;
 };

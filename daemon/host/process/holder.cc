@@ -22,7 +22,7 @@ constexpr std::size_t kCommandMax = 200;
 constexpr std::chrono::milliseconds kPause{20};
 constexpr int kWaitsMax = 500;
 constexpr int kWaitsForLivingMax = 5;
-// PF_EXITING of the flags in /proc/<pid>/stat, and SIGKILL in a mask of /proc/<pid>/status.
+// The PF_EXITING flag in /proc/<pid>/stat, and the SIGKILL bit of the masks in /proc/<pid>/status.
 constexpr unsigned long kExitingFlag = 0x4;
 constexpr unsigned long kKillBit = 1UL << 8;
 
@@ -42,7 +42,7 @@ std::string proc_file(pid_t pid, const char* name) {
   return store::read_text("/proc/" + std::to_string(pid) + "/" + name).value_or("");
 }
 
-/// A hexadecimal mask of /proc/<pid>/status; 0 if it is not there.
+/// Parses a hexadecimal mask from /proc/<pid>/status. Returns 0 if the field is missing.
 unsigned long status_mask(const std::string& status, std::string_view name) {
   const std::size_t at = status.find(name);
   if (at == std::string::npos) return 0;
@@ -51,8 +51,8 @@ unsigned long status_mask(const std::string& status, std::string_view name) {
   return mask;
 }
 
-/// Calls back with the name of each entry of a directory, until that returns true. What vanishes
-/// meanwhile is left out. Returns whether one did.
+/// Returns true if `function` returns true for the name of any directory entry. Entries that
+/// disappear during the scan are skipped.
 template <typename Function>
 bool any_entry(const std::string& directory, Function function) {
   std::error_code error;
@@ -63,8 +63,8 @@ bool any_entry(const std::string& directory, Function function) {
   return false;
 }
 
-/// Calls back with the link in /proc to each file that the process has locked, until that returns
-/// true. Returns whether one did.
+/// Returns true if `function` returns true for the /proc/<pid>/fd link of any file that the process
+/// has locked.
 template <typename Function>
 bool any_locked(pid_t pid, Function function) {
   const std::string directory = "/proc/" + std::to_string(pid) + "/fd";
@@ -74,8 +74,7 @@ bool any_locked(pid_t pid, Function function) {
   });
 }
 
-// Only what is locked is looked at: stat() waits where the file system is one of a server that is
-// gone.
+// Only stat() locked files, because stat() can hang on a network file system whose server is down.
 bool has_locked(pid_t pid, const struct stat& file) {
   return any_locked(pid, [&](const std::string& link) {
     struct stat opened {};
@@ -109,17 +108,18 @@ pid_t lock_holder(const std::string& path) {
     if (error != std::errc() || end != name.data() + name.size()) return false;
     if (!has_locked(pid, file)) return false;
     holder = pid;
-    // The service manager keeps descriptors for others.
+    // Keep searching if this is pid 1, which only stores descriptors on behalf of services.
     return pid != 1 && !is_ending(pid);
   });
-  // A daemon comes before its supervisor in /proc if the kernel's pids began anew between the two.
+  // If pids wrapped around, a daemon is listed in /proc before its supervisor.
   const pid_t parent = parent_pid_of(holder);
   return parent > 1 && has_locked(parent, file) && !is_ending(parent) ? parent : holder;
 }
 
 bool is_ending(pid_t pid) {
   if (pid <= 0) return false;
-  // "pid (name) state ppid pgrp session tty tpgid flags …"; the name may hold anything.
+  // The format is "pid (name) state ppid pgrp session tty tpgid flags …", where the name can
+  // contain any character.
   const std::string stat = proc_file(pid, "stat");
   const std::size_t name_end = stat.rfind(')');
   if (name_end == std::string::npos) return false;
@@ -141,7 +141,8 @@ bool handles(pid_t pid, int signal) {
 
 bool HolderPatience::wait_for(pid_t pid) {
   if (++waits_ > kWaitsMax) return false;
-  // /proc shows no files of a killed process whose last thread still holds them.
+  // An unknown holder may be exiting: /proc lists no descriptors for a killed process even while
+  // its last thread still holds them.
   const bool lives = pid > 0 && !is_ending(pid);
   if (lives && ++waits_for_living_ > kWaitsForLivingMax) return false;
   std::this_thread::sleep_for(kPause);

@@ -1,4 +1,4 @@
-// Names the process that holds what we want.
+// Uses /proc to identify, and wait for, the process that holds a lock or socket the daemon needs.
 #pragma once
 
 #include <sys/types.h>
@@ -8,34 +8,37 @@
 
 namespace vxs::process {
 
-/// "pid 123 (/usr/sbin/xenstored --pid-file …)": the command line escaped and cut at 200 bytes.
-/// Says so where the process is gone, or cannot be seen from here (pid 0).
+/// Returns a description such as "pid 123 (/usr/sbin/xenstored --pid-file …)". The command line is
+/// escaped and truncated to 200 bytes. Also handles a process that has exited or is not visible
+/// (pid 0).
 [[nodiscard]] std::string describe_process(pid_t pid);
 
-/// The files that the process has locked, without symbolic links in their names; one that was
-/// removed since has the name it had. A lock that several processes share (file_lock.hh) is each
-/// one's. Empty also where /proc does not show that process's files.
+/// Returns the canonical paths of the files that the process has locked. A deleted file is listed
+/// under its last name. A shared lock (file_lock.hh) is listed for every process that shares it.
+/// The result is empty if the process's descriptors cannot be read from /proc.
 [[nodiscard]] std::vector<std::string> locked_files(pid_t pid);
 
-/// The process that has a lock on the file; of several, one that is not ending, and a supervisor
-/// rather than its daemon. 0: /proc shows none. Looks through all processes, so it is for failed
-/// starts only.
+/// Returns the process that holds a lock on the file, or 0 if /proc shows no holder. If there are
+/// several, prefers one that is not exiting, and prefers a supervisor to its daemon. This scans all
+/// processes, so only use it after start-up has failed.
 [[nodiscard]] pid_t lock_holder(const std::string& path);
 
-/// True while a process is on its way out: killed, exiting or a zombie. Its files and locks go one
-/// by one, when its last thread ends, which may be a while after kill(1) returned.
+/// Returns true if the process has a pending SIGKILL, is exiting or is a zombie. Its files and
+/// locks are released one at a time when its last thread exits, which can be some time after
+/// kill(1) returns.
 [[nodiscard]] bool is_ending(pid_t pid);
 
-/// True if the process handles the signal, or waits for it in another way (signalfd): it does not
-/// die of it.
+/// Returns true if the process catches or blocks the signal (as for signalfd), so that the signal
+/// does not terminate it.
 [[nodiscard]] bool handles(pid_t pid, int signal);
 
-/// Decides how long a second instance waits for the first: up to ten seconds for one that is
-/// ending or cannot be seen (pid 0), so that a start right after kill -9 works. Else a tenth of a
-/// second, in case the signal is only just on its way.
+/// The retry policy for a resource held by another process. Waits up to 10 s for a holder that is
+/// exiting or not visible (pid 0), so that a start immediately after kill -9 succeeds. Waits 100 ms
+/// for any other holder, in case a signal is about to be delivered.
 class HolderPatience {
  public:
-  /// Sleeps a little and returns true if it is worth another try; false: the holder stays.
+  /// Sleeps briefly and returns true if the caller should retry. Returns false once the timeout has
+  /// expired.
   [[nodiscard]] bool wait_for(pid_t pid);
 
  private:

@@ -20,7 +20,7 @@ StartResult<FileLock> lock_directory(const std::string& directory, const std::st
 StartResult<DirectoryLocks> DirectoryLocks::acquire(const config::Config& config, KeptLocks& kept) {
   const bool follows = static_cast<bool>(kept[kJournalLock]);
   auto state = lock_directory(config.state_dir, "state directory", std::move(kept[kStateLock]));
-  // Without a code nothing is wrong with the disk: another process uses the directory.
+  // A code of 0 means that another process holds the lock, as opposed to an I/O error.
   if (!state && state.error().code == 0 && !follows) {
     return tl::make_unexpected(std::move(state).error());
   }
@@ -52,8 +52,8 @@ StartResult<Instance> Instance::acquire(const config::Config& config, KeptSocket
     if (pid_file) pid_file->leave();
     return tl::make_unexpected(std::move(socket).error());
   }
-  // After a death the pid file names our supervisor, and an operator who wants to end that must
-  // find it.
+  // After a crash the pid file contains the supervisor's pid. Preserve it, so that an administrator
+  // can still stop the supervisor.
   if (pid_file && !restarted) {
     if (auto cleared = pid_file->clear(); !cleared) {
       return tl::make_unexpected(std::move(cleared).error());

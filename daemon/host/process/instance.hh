@@ -1,4 +1,5 @@
-// Everything of which there may be one user only: locks, pid file, socket.
+// Acquires the resources that only one daemon may use at a time: the directory locks, the pid file
+// and the socket.
 #pragma once
 
 #include <map>
@@ -14,67 +15,71 @@
 
 namespace vxs::process {
 
-/// Name of the lock file in the state and in the journal directory.
+/// Name of the lock file in the state and journal directories.
 inline constexpr const char* kLockName = ".lock";
 
-/// The names under which the supervisor keeps the locks. It holds them together with the daemon, so
-/// that no other instance gets them while it starts the daemon again.
+/// Names under which the supervisor stores the lock descriptors. The supervisor shares the locks
+/// with the daemon, so that no other instance can take them during a restart.
 inline constexpr const char* kStateLock = "lock-state";
 inline constexpr const char* kJournalLock = "lock-journal";
 inline constexpr const char* kPidFileLock = "lock-pid-file";
 inline constexpr const char* kSocketLock = "lock-socket";
 
-/// Descriptors of locks by these names.
+/// Lock descriptors received from the supervisor, keyed by the names above.
 using KeptLocks = std::map<std::string, Descriptor>;
 
-/// State and journal directory, made and locked.
+/// Locks on the state and journal directories.
 struct DirectoryLocks {
-  StartResult<FileLock> state;  ///< error: why the state directory cannot be used
+  StartResult<FileLock> state;  ///< holds an error if the state directory is unusable
   FileLock journal;
 
-  /// Errors: another process uses one of them; the journal's cannot be made or written. A daemon
-  /// that follows a dead one, and has its lock of the journal in `kept`, goes on without the state
-  /// directory.
+  /// Creates and locks both directories. Fails if another process has locked either of them, or if
+  /// the journal directory cannot be created or written. After a crash, when `inherited` contains
+  /// the journal lock, a state directory locked by another process is not fatal and the daemon
+  /// continues without it.
   [[nodiscard]] static StartResult<DirectoryLocks> acquire(const config::Config& config,
                                                            KeptLocks& kept);
 };
 
-/// Take it before the journal is opened. Clients can connect from then on: they wait in the queue
-/// during recovery instead of failing.
+/// Owns the daemon's exclusive resources. Acquire it before opening the journal. Clients can
+/// connect from then on, so during recovery they wait in the listen queue instead of failing.
 class Instance {
  public:
-  /// Prepares the directories, locks state directory, journal directory and pid file, and opens the
-  /// socket. `kept` and `locks` are the socket and the locks that a supervisor kept, if any.
-  /// Errors: name the resource and the process that holds it (pid and command line). With a `kept`
-  /// socket clients are waiting, so only trouble with the journal is an error: see state_lock() and
-  /// lost().
+  /// Creates the directories, locks the state directory, journal directory and pid file, and opens
+  /// the socket. `inherited` and `locks` are the socket and locks received from the supervisor, if
+  /// any. Error messages name the resource and the pid and command line of its holder.
+  ///
+  /// If the socket is inherited, clients are already waiting, so only a problem with the journal
+  /// directory is fatal. Other problems are reported by state_lock() and lock_errors().
   [[nodiscard]] static StartResult<Instance> acquire(const config::Config& config,
                                                      KeptSocket kept = {}, KeptLocks locks = {});
 
-  /// Non-blocking; stays owned by this object.
+  /// The listening socket. It is non-blocking and remains owned by this object.
   [[nodiscard]] int listen_fd() const noexcept { return socket_.fd(); }
   [[nodiscard]] ListenSocket& socket() noexcept { return socket_; }
 
-  /// All names of locks, and their descriptors, which stay owned by this object; -1: there is none.
+  /// Returns the descriptor for every lock name, or -1 if that lock is not held. The descriptors
+  /// remain owned by this object.
   [[nodiscard]] std::map<std::string, int> locks() const;
 
-  /// Error: why nothing can be written to the state directory.
+  /// Holds an error if the state directory cannot be written.
   [[nodiscard]] const StartResult<FileLock>& state_lock() const noexcept {
     return directories_.state;
   }
 
-  /// Which of pid file and socket lock this daemon could not get again after a death, and why: the
-  /// file had been removed, and another process made its own.
+  /// Error messages for the pid file and socket locks that could not be reacquired after a crash.
+  /// This happens if the file was deleted and another process created and locked a new one.
   [[nodiscard]] const std::vector<std::string>& lost() const noexcept { return lost_; }
 
-  /// Writes the pid file, if one is configured: the pid that signals go to. Call it when requests
-  /// can be answered.
+  /// Writes `pid`, the process that should receive signals, to the pid file if one is configured.
+  /// Call this once the daemon is ready to serve requests.
   [[nodiscard]] StartResult<void> publish_pid(pid_t pid);
 
-  /// For a start that failed: there is no pid file, unless it names who goes on.
+  /// Cleans up after a failed start: removes the pid file unless it contains the pid of another
+  /// process.
   void leave() noexcept;
 
-  /// For an orderly end: removes the pid file.
+  /// Removes the pid file on a clean shutdown.
   void retire() noexcept;
 
  private:

@@ -16,7 +16,7 @@
 namespace vxs::process {
 namespace {
 
-/// Of the socket's directory: everybody may look a name up there (A3).
+/// Mode of the socket's directory, which all users must be able to search (A3).
 constexpr mode_t kDirectoryMode = 0755;
 
 struct Address {
@@ -41,7 +41,7 @@ Descriptor stream_socket() {
   return Descriptor(::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
 }
 
-/// Who listens at the other end; 0 if that cannot be told.
+/// Returns the pid of the socket's peer, or 0 if it is unknown.
 pid_t peer_of(int fd) {
   ucred peer{};
   socklen_t size = sizeof(peer);
@@ -53,9 +53,9 @@ bool hung_up(int fd) {
   return ::poll(&watched, 1, 0) > 0 && (watched.revents & POLLHUP) != 0;
 }
 
-/// Connects until no process listens any more. Returns the errno of the connection that failed.
-/// Errors: a process listens and is not just ending; without `patience` this function does not wait
-/// for that.
+/// Connects repeatedly until connect() fails, and returns its errno. Returns an error if a process
+/// is listening and does not exit in time. If `waiter` is null, does not wait for the process to
+/// exit.
 StartResult<int> connect_until_refused(const std::string& path, const Address& address,
                                        HolderPatience* patience) {
   for (;;) {
@@ -71,7 +71,8 @@ StartResult<int> connect_until_refused(const std::string& path, const Address& a
   }
 }
 
-/// Removes a stale socket. Errors: somebody answers; it is no socket; it cannot be removed.
+/// Removes a stale socket file. Fails if a process is listening, if the file is not a socket, or if
+/// it cannot be removed.
 StartResult<void> clear_name(const std::string& path, const Address& address,
                              HolderPatience* patience) {
   struct stat status {};
@@ -84,7 +85,7 @@ StartResult<void> clear_name(const std::string& path, const Address& address,
   }
   const auto answer = connect_until_refused(path, address, patience);
   if (!answer) return tl::make_unexpected(answer.error());
-  // EAGAIN: its queue of waiting connections is full, so somebody is listening.
+  // EAGAIN means that the listen queue is full, so there is a listener.
   if (*answer == EAGAIN) return start_error("socket " + path + " is in use by a busy process");
   if (*answer == EPROTOTYPE) return start_error(path + " is a socket of another type");
   if (*answer != ECONNREFUSED && *answer != ENOENT) {
@@ -96,8 +97,8 @@ StartResult<void> clear_name(const std::string& path, const Address& address,
   return {};
 }
 
-/// Binds with mode 0600 from the first moment: between bind() and chmod() alone anybody could
-/// connect.
+/// Binds with a umask that creates the file with mode 0600. With chmod() alone, any user could
+/// connect between the two calls.
 int bind_private(int fd, const std::string& path, const Address& address) {
   const mode_t old = ::umask(0177);
   const int bound = ::bind(fd, address.get(), sizeof(address.un));
@@ -107,8 +108,8 @@ int bind_private(int fd, const std::string& path, const Address& address) {
   return ::chmod(path.c_str(), 0600) == 0 ? 0 : errno;
 }
 
-/// A new socket that listens at `path`, where no other process may listen. bind() fails if a daemon
-/// that started at the same moment was faster, so a name is never taken from one that answers.
+/// Creates a socket that listens at `path`, provided that no other process does. If a concurrently
+/// starting daemon wins the race, bind() fails, so the path is never taken from a live listener.
 StartResult<KeptSocket> listen_at(const std::string& path, HolderPatience* patience) {
   const auto address = make_address(path);
   if (!address) return tl::make_unexpected(address.error());

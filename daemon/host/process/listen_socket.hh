@@ -1,4 +1,4 @@
-// The listening socket (conformance A1, A3, A4).
+// The Unix socket on which the daemon listens (conformance A1, A3, A4).
 #pragma once
 
 #include <cstdint>
@@ -10,61 +10,68 @@
 
 namespace vxs::process {
 
-/// Connections that wait for accept(). The kernel caps it at net.core.somaxconn.
+/// Maximum number of connections waiting for accept(). The kernel caps it at net.core.somaxconn.
 inline constexpr int kListenBacklog = 1024;
 
-/// The file that a socket was bound to. No other file has these numbers while the socket lives.
+/// Identifies the file to which a socket is bound. The inode cannot be reused while the socket is
+/// open.
 struct SocketFile {
   std::uint64_t device = 0;
   std::uint64_t inode = 0;
   friend bool operator==(const SocketFile&, const SocketFile&) = default;
 
-  /// What lies at `path`; all zero if that is nothing, or no socket.
+  /// Returns the identity of the socket file at `path`, or all zeros if `path` is missing or is not
+  /// a socket.
   [[nodiscard]] static SocketFile at(const std::string& path) noexcept;
 };
 
-/// True if a client that connects at `path` reaches the listening socket `fd`, as far as the
-/// process that made it listen can tell. Connects once.
+/// Returns true if connecting to `path` reaches the listening socket `fd`. Makes one test
+/// connection and compares the pids of the processes that called listen().
 [[nodiscard]] bool leads_to(const std::string& path, int fd);
 
-/// A listening socket that an earlier process of ours bound, and the file it bound it to.
+/// A listening socket and the file to which it is bound. The supervisor preserves it across
+/// restarts.
 struct KeptSocket {
   Descriptor fd;
   SocketFile file;
 };
 
-/// A bound, listening, non-blocking, close-on-exec stream socket of mode 0600, and the lock that
-/// keeps two starting instances from taking the name from each other. The name is left behind, as
-/// by the C daemon: a client then sees ECONNREFUSED, and the next start removes it.
+/// A non-blocking, close-on-exec listening stream socket with mode 0600, and a lock that prevents
+/// two instances from binding the path concurrently. As with C xenstored, the socket file is not
+/// removed on exit: clients get ECONNREFUSED, and the next start removes the file.
 class ListenSocket {
  public:
-  /// Connects first: a process that answers at `path` keeps it, and the error names it
-  /// (SO_PEERCRED). Only then removes a stale socket. Never touches anything that is no socket.
-  /// Errors: in use; name too long (over 107 bytes); not a socket; system calls.
+  /// Binds a new socket at `path`. An existing socket file is removed only if a test connection
+  /// shows that it is stale; otherwise the error identifies the listener (SO_PEERCRED). Files that
+  /// are not sockets are never removed. Fails if the socket is in use, the path is longer than 107
+  /// bytes or is not a socket, or a system call fails.
   [[nodiscard]] static StartResult<ListenSocket> open(const std::string& path);
 
-  /// The socket that an earlier process of ours opened at `path`, and a supervisor kept, as it did
-  /// its lock. Clients wait there: without the lock it is served all the same.
+  /// Adopts the socket that a previous daemon bound at `path`, and its lock, both received from the
+  /// supervisor. Clients are already waiting, so the socket is used even if the lock cannot be
+  /// acquired.
   [[nodiscard]] static ListenSocket adopt(const std::string& path, KeptSocket kept,
                                           Descriptor lock);
 
   [[nodiscard]] int fd() const noexcept { return socket_.fd.get(); }
   [[nodiscard]] const SocketFile& file() const noexcept { return socket_.file; }
-  /// Error: why adopt() did not get it.
+  /// Holds an error if adopt() could not acquire the lock.
   [[nodiscard]] const StartResult<FileLock>& lock() const noexcept { return lock_; }
 
-  /// Looks whether the path still leads to this socket. Somebody may have removed the file, or
-  /// bound another socket there. If so, and if no process answers there, binds a new socket, which
-  /// fd() is from then on, and returns the former one: the caller closes it when nothing waits on
-  /// it any more. Returns none if the path leads to us. Never waits; one system call in the usual
-  /// case. Errors: as open(), and clients do not reach us then.
+  /// Checks that the path still refers to this socket, and returns an empty Descriptor if it does.
+  /// If the file was deleted or replaced and no other process listens there, binds a new socket,
+  /// which becomes fd(), and returns the old one. The caller closes the old socket once it is no
+  /// longer polled.
+  ///
+  /// Never blocks, and makes one system call in the common case. Fails as open() does, in which
+  /// case new clients cannot reach the daemon.
   [[nodiscard]] StartResult<Descriptor> renew();
 
  private:
   ListenSocket(std::string path, StartResult<FileLock> lock, KeptSocket socket)
       : path_(std::move(path)), lock_(std::move(lock)), socket_(std::move(socket)) {}
   std::string path_;
-  StartResult<FileLock> lock_;  ///< on "<path>.lock", a file that is never removed
+  StartResult<FileLock> lock_;  ///< lock on "<path>.lock", which is never removed
   KeptSocket socket_;
 };
 

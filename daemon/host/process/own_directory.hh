@@ -1,5 +1,5 @@
-// Watches over the state or the journal directory while the daemon runs. Somebody may remove it,
-// and another daemon may then make and lock one of its own at the same path.
+// Detects that the state or journal directory was removed while the daemon is running. Another
+// daemon may then have created and locked a new directory at the same path.
 #pragma once
 
 #include <cstdint>
@@ -14,20 +14,24 @@ namespace vxs::process {
 
 class OwnDirectory {
  public:
-  /// For a directory that this process has locked (instance.hh), or that cannot be locked.
+  /// `path` is a directory that this process has already locked (instance.hh), or one that cannot
+  /// be locked.
   explicit OwnDirectory(std::string path);
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
-  /// The path still leads to it. Any thread; one system call.
+  /// Returns true if the path still refers to the locked directory. Thread-safe; makes one system
+  /// call.
   [[nodiscard]] bool is_ours() const;
-  /// Makes the directory if it is not there, and locks it: it is ours from then on, and what was in
-  /// it is gone. Never waits. Errors: another process has it; system calls.
+  /// Creates the directory if it is missing and locks it. The contents of the removed directory are
+  /// not restored. Never blocks. Fails if another process holds the lock or a system call fails.
   [[nodiscard]] StartResult<void> renew();
-  /// Of the lock that renew() made, for the supervisor to keep; -1: there was none to make.
+  /// The descriptor of the lock taken by reacquire(), to be stored by the supervisor, or -1 if
+  /// reacquire() has not taken one.
   [[nodiscard]] int lock_fd() const noexcept { return lock_ ? lock_->fd() : -1; }
 
  private:
-  /// The lock's file, whose numbers no other file has while it is open; all zero: there is none.
+  /// Identifies the lock file, whose inode cannot be reused while it is open. All zeros if the file
+  /// does not exist.
   struct File {
     std::uint64_t device = 0;
     std::uint64_t inode = 0;

@@ -16,7 +16,7 @@
 namespace vxs::process {
 namespace {
 
-/// The beginning of /proc/PID/NAME, without a newline at its end.
+/// Returns up to 1,024 bytes of /proc/PID/NAME, without the trailing newline.
 std::string read_of(pid_t pid, std::string_view name) {
   const std::string path = fmt::format("/proc/{}/{}", pid, name);
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
@@ -28,7 +28,8 @@ std::string read_of(pid_t pid, std::string_view name) {
   return read;
 }
 
-/// The last service or scope of the control group, "0::/system.slice/ssh.service".
+/// Returns the last service or scope in the process's cgroup path, for example "ssh.service" for
+/// "0::/system.slice/ssh.service".
 std::string unit_of(pid_t pid) {
   const std::string groups = read_of(pid, "cgroup");
   std::string_view unit;
@@ -45,10 +46,10 @@ std::string unit_of(pid_t pid) {
 
 std::string command_of(pid_t pid) { return read_of(pid, "comm"); }
 
-/// "812 (a name) S 790 …": a name may have anything in it.
+/// /proc/PID/stat has the form "812 (name) S 790 …", where the name can contain any character.
 pid_t parent_pid_of(pid_t pid) {
   const std::string stat = read_of(pid, "stat");
-  constexpr std::size_t kToParent = 4;  // ") S "
+  constexpr std::size_t kToParent = 4;  // length of ") S "
   const std::size_t at = stat.rfind(')');
   pid_t parent = 0;
   if (at == std::string::npos || at + kToParent > stat.size()) return 0;
@@ -61,7 +62,7 @@ std::string starter_of(pid_t pid, uid_t uid) {
   if (::stat(fmt::format("/proc/{}", pid).c_str(), &process) != 0 || process.st_uid != uid) {
     return {};
   }
-  constexpr std::string_view kNobody = "4294967295";  // nobody logged in for it
+  constexpr std::string_view kNobody = "4294967295";  // (uid_t)-1: no login session
   std::string text;
   if (const std::string login = read_of(pid, "loginuid"); !login.empty() && login != kNobody) {
     text += "login=" + login + ' ';

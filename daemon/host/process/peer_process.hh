@@ -1,4 +1,4 @@
-// Reads in /proc what the process of a client is called, and what started it.
+// Reads the command name and parent of a socket client's process from /proc.
 #pragma once
 
 #include <sys/types.h>
@@ -7,19 +7,20 @@
 
 namespace vxs::process {
 
-/// The command name as the kernel keeps it, at most 15 bytes of any kind; "" if there is none.
+/// Returns /proc/PID/comm, which is at most 15 arbitrary bytes, or "" if it cannot be read.
 [[nodiscard]] std::string command_of(pid_t pid);
 
-/// The process that started it. 0: it has none, or is gone.
+/// Returns the parent's pid, or 0 if the process has no parent or has exited.
 [[nodiscard]] pid_t parent_pid_of(pid_t pid);
 
-/// Describes the parent of process `pid`, and the session in which both run:
-/// "login=1000 unit=ssh.service pid=790 command=vif-bridge".
-///  - `login`: the id of the user who logged in; `sudo` does not change it.
-///  - `unit`: the systemd unit.
-///  - `pid`, `command`: of the parent. `command` is escaped and comes last.
-/// A field is missing if /proc does not have it. The text is "" if the process has ended, or if
-/// its number now belongs to a process of another user than `uid`.
+/// Describes the parent of process `pid` and the session in which both run, for example "login=1000
+/// unit=ssh.service pid=790 command=vif-bridge":
+/// - `login` is the uid of the user who logged in, which `sudo` does not change.
+/// - `unit` is the systemd unit.
+/// - `pid` and `command` describe the parent. `command` is escaped and always comes last.
+///
+/// Fields that are not available in /proc are omitted. Returns "" if the process has exited or its
+/// pid has been reused by a user other than `uid`.
 [[nodiscard]] std::string starter_of(pid_t pid, uid_t uid);
 
 }  // namespace vxs::process

@@ -31,7 +31,7 @@ StartResult<void> PidFile::clear() {
 StartResult<void> PidFile::publish(pid_t pid) {
   if (!lock_.is_at(path_)) {
     auto lock = FileLock::acquire_now(path_, "pid file");
-    if (!lock) return {};  // another daemon's, or there is no such place now
+    if (!lock) return {};  // another daemon owns the file, or its directory was removed
     lock_ = *std::move(lock);
   }
   const std::string text = std::to_string(pid) + "\n";

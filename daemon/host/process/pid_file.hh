@@ -10,28 +10,30 @@
 
 namespace vxs::process {
 
-/// Locked from open() on, so that a second instance is told who holds it.
+/// The file is locked from open() onwards, so that a second instance can identify the holder.
 class PidFile {
  public:
-  /// Creates the file (0600), or takes it with what it says: that may be the pid of a daemon that
-  /// does not lock it, as the stock ones. Errors: held by another process; system calls.
-  /// `kept`: as FileLock::acquire() has it.
+  /// Opens and locks the file, creating it with mode 0600 if necessary. Existing contents are
+  /// preserved because they may be the pid of a running daemon that does not hold the lock, such as
+  /// a stock daemon. See FileLock::acquire() for `inherited`. Fails if another process holds the
+  /// lock or a system call fails.
   [[nodiscard]] static StartResult<PidFile> open(const std::string& path, Descriptor kept = {});
 
-  /// Empties the file until publish(). Call it when no other daemon serves here.
+  /// Truncates the file, which stays empty until publish(). Call this once it is certain that no
+  /// other daemon is running.
   [[nodiscard]] StartResult<void> clear();
 
-  /// Leaves the file as it was before open(). Call it when another daemon serves here.
+  /// Undoes open() by removing the file if it is empty. Call this if another daemon is running.
   void leave() noexcept;
 
-  /// Writes `pid`, decimal and a newline, by one write: a launcher that finds bytes finds all. Call
-  /// it when the socket listens.
+  /// Writes `pid` in decimal, followed by a newline. Uses a single write, so that the launcher
+  /// never reads a partial pid. Call this once the socket is listening.
   [[nodiscard]] StartResult<void> publish(pid_t pid);
 
   [[nodiscard]] int fd() const noexcept { return lock_.fd(); }
 
-  /// For an orderly end: removes the file (the launcher refuses to start while one is there, I5),
-  /// unless it is another daemon's by then.
+  /// Removes the file on a clean shutdown, because the launcher refuses to start while it exists
+  /// (I5). Does nothing if another daemon has replaced the file.
   void remove() noexcept;
 
  private:

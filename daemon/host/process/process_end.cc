@@ -13,7 +13,7 @@
 #include <system_error>
 #include <thread>
 
-// By number, because the C library of an old host has no function for them.
+// The C library on older hosts has no wrappers for these system calls.
 #ifndef SYS_pidfd_send_signal
 #define SYS_pidfd_send_signal 424
 #endif
@@ -26,14 +26,14 @@ namespace {
 
 constexpr int kLookMs = 50;
 
-/// Whether the process still runs whose folder in /proc this is. The folder of one that ended stays
-/// empty, whoever gets the pid.
+/// Returns true if the process is still running. `proc_dir` is its open /proc directory, which
+/// stays empty after the process exits even if the pid is reused.
 bool runs(const Descriptor& folder) {
   const Descriptor file(::openat(folder.get(), "stat", O_RDONLY | O_CLOEXEC));
   std::array<char, 512> text{};
   const ssize_t size = file ? ::read(file.get(), text.data(), text.size()) : -1;
   if (size <= 0) return false;
-  // "7 (its name) S …": the name may hold parentheses.
+  // The format is "7 (name) S …", where the name can contain parentheses.
   const std::string_view line(text.data(), static_cast<std::size_t>(size));
   const std::size_t state = line.rfind(") ") + 2;
   return state < line.size() && line[state] != 'Z' && line[state] != 'X';
@@ -43,12 +43,12 @@ void await_end(pid_t pid, const Descriptor& folder) {
   siginfo_t info{};
   while (::waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOWAIT) != 0) {
     if (errno == EINTR) continue;
-    while (runs(folder)) (void)::poll(nullptr, 0, kLookMs);  // somebody else's child
+    while (runs(folder)) (void)::poll(nullptr, 0, kLookMs);  // not a child of this process
     return;
   }
 }
 
-/// As a pidfd behaves.
+/// Emulates a pidfd with a pipe and a helper thread.
 Descriptor end_by_thread(pid_t pid) {
   Descriptor folder(
       ::open(("/proc/" + std::to_string(pid)).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
@@ -59,7 +59,7 @@ Descriptor end_by_thread(pid_t pid) {
   sigset_t all;
   sigset_t before;
   ::sigfillset(&all);
-  ::pthread_sigmask(SIG_SETMASK, &all, &before);  // signals are for the thread that asked
+  ::pthread_sigmask(SIG_SETMASK, &all, &before);  // the helper thread must not get signals
   int error = 0;
   try {
     std::thread([pid, folder = std::move(folder), told = std::move(told)] {
@@ -79,7 +79,7 @@ Descriptor end_by_thread(pid_t pid) {
 
 Descriptor end_of(pid_t pid) {
   Descriptor end(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0)));
-  // Containers answer EPERM to calls that they do not know.
+  // Container seccomp filters return EPERM for unknown system calls.
   if (end || (errno != ENOSYS && errno != EPERM)) return end;
   return end_by_thread(pid);
 }
@@ -87,7 +87,8 @@ Descriptor end_of(pid_t pid) {
 void send_signal(const Descriptor& end, pid_t pid, int number) noexcept {
   const bool sent = ::syscall(SYS_pidfd_send_signal, end.get(), number, nullptr, 0) == 0;
   if (sent || errno == ESRCH) return;
-  // A pipe, or no such call. Nobody else has the pid before its end was noticed, but for a moment.
+  // The descriptor is a pipe, or the system call is unavailable. Fall back to kill(), which leaves
+  // a small window in which the process can exit and its pid can be reused.
   pollfd ended{.fd = end.get(), .events = POLLIN, .revents = 0};
   if (::poll(&ended, 1, 0) == 0) ::kill(pid, number);
 }

@@ -1,4 +1,4 @@
-// Waiting for the end of a process in a loop that waits for other things, too.
+// Lets an event loop wait for a process to exit.
 #pragma once
 
 #include <sys/types.h>
@@ -7,12 +7,13 @@
 
 namespace vxs::process {
 
-/// Readable when the process has ended. It need not be a child; a child is not reaped. This is a
-/// pidfd, and before Linux 5.3 a pipe behind which a thread waits. None if there is no such
-/// process, or no descriptor or thread is left: errno says so.
+/// Returns a descriptor that becomes readable when the process exits. The process need not be a
+/// child, and a child is not reaped. The descriptor is a pidfd or, before Linux 5.3, a pipe that a
+/// helper thread writes to. Returns an empty Descriptor and sets errno if the process does not
+/// exist or a descriptor or thread cannot be created.
 [[nodiscard]] Descriptor end_of(pid_t pid);
 
-/// Sends a signal to the process, unless it has ended. `end` must come from end_of(pid).
+/// Sends a signal to the process unless it has exited. `exit_fd` must come from open_exit_fd(pid).
 void send_signal(const Descriptor& end, pid_t pid, int number) noexcept;
 
 }  // namespace vxs::process

@@ -22,17 +22,18 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// An orderly end waits five seconds for history, and writes a checkpoint.
+/// Allows for a clean shutdown, which waits up to five seconds for the history and then writes a
+/// checkpoint.
 constexpr std::chrono::seconds kPatience{20};
 constexpr int kPauseMs = 20;
-/// A daemon that was told to end may answer once or twice before it knows.
+/// A daemon that has been signalled to stop may still send one or two replies.
 constexpr int kReplies = 3;
 
-/// Asks the daemon at the socket a request. A successful connect() proves nothing: a supervisor
-/// accepts while its daemon does not run, and the kernel queues connections that no process
-/// accepts.
+/// A liveness check that sends requests over the socket. A successful connect() is not enough: the
+/// supervisor accepts connections while the daemon is down, and the kernel queues connections that
+/// no process accepts.
 struct Question {
-  Descriptor connection;  ///< none: nobody listens
+  Descriptor connection;  ///< empty if no process is listening
   pid_t listener = 0;
   int replies = 0;
 };
@@ -59,8 +60,8 @@ Question ask(const std::string& path) {
   return asked ? Question{.connection = std::move(socket), .listener = peer.pid} : Question();
 }
 
-/// Waits a little for a reply, and asks again until there were enough. The question has no
-/// connection any more if there will be none.
+/// Waits briefly for a reply and sends the next request. Returns true once kRequiredReplies replies
+/// have arrived. Resets the probe if the connection fails.
 bool is_answered(Question& question) {
   pollfd watched{question.connection.get(), POLLIN, 0};
   if (::poll(&watched, 1, kPauseMs) <= 0) return false;
@@ -83,21 +84,22 @@ bool contains(const std::vector<std::string>& locked, const std::string& file) {
   return std::find(locked.begin(), locked.end(), error ? file : name) != locked.end();
 }
 
-/// Whether the process was started to serve what `config` says.
+/// Returns true if the process has locked the directories and pid file that `config` specifies.
 bool is_for(pid_t pid, const config::Config& config) {
   if (pid <= 0) return false;
   auto locked = locked_files(pid);
   if (!contains(locked, lock_in(config.journal_dir))) return false;
   if (!config.pid_file.empty() && !contains(locked, config.pid_file)) return false;
   if (contains(locked, lock_in(config.state_dir))) return true;
-  // Where the state directory cannot be written a daemon has no lock there; nor has it another.
+  // A daemon whose state directory is not writable holds no lock on it. That still matches,
+  // provided that it has not locked a different directory.
   std::erase_if(locked, [&](const std::string& file) {
     return !file.ends_with(lock_in("")) || contains({file}, lock_in(config.journal_dir));
   });
   return locked.empty();
 }
 
-/// Any lock will do, because somebody may have removed the others.
+/// Tries every lock file, because some of them may have been deleted.
 pid_t find_holder(const config::Config& config) {
   for (const auto& file : {lock_in(config.journal_dir), lock_in(config.state_dir), config.pid_file,
                            lock_of(config.socket_path)}) {
@@ -110,8 +112,8 @@ std::string served_by(const std::string& socket_path, pid_t pid) {
   return socket_path + " is served already, by " + describe_process(pid);
 }
 
-/// Waits until `holder` serves or ends. The result: the sentence that says that it serves, or an
-/// empty one if it has ended. Errors: it does neither, or another process answers.
+/// Waits until `holder` replies or exits. Returns the "already served" message, or an empty string
+/// if it has exited. Fails if the deadline passes or a different process replies.
 StartResult<std::string> wait_for_answer(const config::Config& config, pid_t holder,
                                          Clock::time_point until, const std::string& refusal) {
   const std::string& path = config.socket_path;
@@ -124,7 +126,8 @@ StartResult<std::string> wait_for_answer(const config::Config& config, pid_t hol
       return start_error(refusal + "; on the socket " + path + " " +
                          describe_process(question.listener) + " answers");
     }
-    // The service manager, which keeps descriptors for others, is not the one to be told.
+    // Never signal the service manager (pid 1), which only stores descriptors on behalf of
+    // services.
     if (!question.connection && !told && holder != 1) {
       told = handles(holder, SIGHUP) && ::kill(holder, SIGHUP) == 0;
     }
@@ -146,7 +149,8 @@ StartResult<InstanceOrServed> start_beside(const config::Config& config, StartEr
       auto served = wait_for_answer(config, holder, until, refusal.text);
       if (!served) return tl::make_unexpected(std::move(served).error());
       if (!served->empty()) return InstanceOrServed(*std::move(served));
-    } else if (std::exchange(again, true)) {  // once more, for who had given back some locks only
+      // retry once: an exiting daemon may hold only some locks
+    } else if (std::exchange(again, true)) {
       return tl::make_unexpected(std::move(refusal));
     }
     auto instance = Instance::acquire(config);

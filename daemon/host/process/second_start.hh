@@ -1,4 +1,4 @@
-// A start beside a daemon that serves already what this one was to serve.
+// Handles an attempt to start the daemon while another instance is already running.
 #pragma once
 
 #include <optional>
@@ -11,24 +11,27 @@
 
 namespace vxs::process {
 
-/// What a start needs to serve, or a sentence that says who serves already: then it was not needed,
-/// and ends with status 0, as launchers expect of a second start.
+/// Either the resources that this process needs in order to serve, or a message that identifies the
+/// daemon that is already serving. In the latter case the process exits with status 0, as launchers
+/// expect from a redundant start.
 using InstanceOrServed = std::variant<Instance, std::string>;
 
-/// For a start that was refused because a daemon runs. That daemon serves already what `config`
-/// says if it locked the same state directory, journal directory and pid file, even if somebody
-/// removed them since, and if it answers a request on the socket. A daemon that is being started
-/// again has 20 seconds for the answer. A daemon that is ending is waited for as long, and then
-/// this start takes its place.
+/// Call this after Instance::acquire() has failed with `acquire_error`. Returns the "already
+/// served" message if the running daemon matches `config` and replies to a request on the socket.
+/// It matches if it has locked the same state directory, journal directory and pid file, even if
+/// they have since been deleted. Waits up to 20 seconds for a daemon that is restarting or shutting
+/// down. If that daemon exits, acquires and returns the Instance.
 ///
-/// If no process listens at the socket, because it was removed, the daemon gets SIGHUP, at which it
-/// binds its socket again. Errors: the refusal; if one daemon has all locks, also which process
-/// answers on the socket instead.
+/// If no process is listening because the socket file was deleted, sends the daemon SIGHUP, which
+/// makes it bind the socket again.
+///
+/// Otherwise returns `acquire_error`. If a matching daemon holds all the locks, the error also
+/// identifies the process that replies on the socket instead.
 [[nodiscard]] StartResult<InstanceOrServed> start_beside(const config::Config& config,
                                                          StartError refusal);
 
-/// For a start whose configuration file is faulty, so that it cannot say what it was to serve but
-/// for the socket. The sentence, if a daemon of ours answers there.
+/// Returns the "already served" message if a vxenstored replies at `socket_path`. Used when the
+/// configuration file is invalid, so that only the socket path is known.
 [[nodiscard]] std::optional<std::string> served_at(const std::string& socket_path);
 
 }  // namespace vxs::process

@@ -1,4 +1,4 @@
-// Signal dispositions and masks (conformance I9), and the descriptor limit.
+// Sets up signal dispositions and masks (conformance I9) and the file descriptor limit.
 #pragma once
 
 #include <csignal>
@@ -6,13 +6,14 @@
 
 namespace vxs::process {
 
-/// Ignores SIGPIPE and SIGXFSZ (a closed peer or a full quota is an error code, not a death), and
-/// undoes what a careless parent left behind: SIGHUP, SIGTERM, SIGINT and SIGCHLD to their default,
-/// nothing blocked. Call it first in main().
+/// Ignores SIGPIPE and SIGXFSZ, so that a closed peer or an exceeded file size limit causes an
+/// error instead of terminating the process. Also resets the signal state inherited from the
+/// parent: restores the default action of SIGHUP, SIGTERM, SIGINT and SIGCHLD, and unblocks all
+/// signals. Call this first in main().
 void prepare_signals();
 
-/// While one lives, the calling thread blocks every signal that can be; a thread started meanwhile
-/// inherits that, so that signals arrive at the main thread only.
+/// Blocks all signals in the calling thread for the lifetime of this object. Threads started in
+/// that time inherit the mask, so that signals are only delivered to the main thread.
 class SignalsBlocked {
  public:
   SignalsBlocked() noexcept;
@@ -24,8 +25,9 @@ class SignalsBlocked {
   sigset_t before_;
 };
 
-/// Raises the soft limit of open descriptors to the hard one; returns the limit now in force.
-/// (XENSTORED_MAX_OPEN_FDS of xencommons sets both, I5; plain systemd only the hard one.)
+/// Raises the soft limit on open file descriptors to the hard limit and returns the limit now in
+/// effect. XENSTORED_MAX_OPEN_FDS in xencommons sets both limits (I5), whereas systemd by default
+/// raises only the hard limit.
 std::uint64_t raise_descriptor_limit();
 
 }  // namespace vxs::process

@@ -1,4 +1,4 @@
-// Why the daemon cannot start, as a sentence for the operator.
+// The error type for start-up failures.
 #pragma once
 
 #include <string>
@@ -7,16 +7,17 @@
 
 namespace vxs::process {
 
-/// Printed to standard error before exiting 1. No newline at the end; foreign bytes are escaped.
+/// A message for the administrator, printed to standard error before the daemon exits with status
+/// 1. The text has no trailing newline, and untrusted bytes in it are escaped.
 struct StartError {
   std::string text;
-  int code = 0;  ///< of the system call that failed; 0: none did
+  int code = 0;  ///< errno of the failed system call, or 0 if there was none
 };
 
 template <typename T>
 using StartResult = tl::expected<T, StartError>;
 
-/// "what: strerror(code)".
+/// Returns an error with the text "<what>: <strerror(code)>".
 [[nodiscard]] tl::unexpected<StartError> start_error(const std::string& what, int code);
 [[nodiscard]] tl::unexpected<StartError> start_error(const std::string& what);
 

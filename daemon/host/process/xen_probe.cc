@@ -8,7 +8,7 @@
 namespace vxs::process {
 namespace {
 
-/// The first device that opens; empty if none does.
+/// Returns the first device that can be opened, or an empty string.
 std::string first_that_opens(const std::vector<std::string>& devices) {
   for (const std::string& device : devices) {
     if (const Descriptor opened(::open(device.c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK)); opened) {
@@ -18,14 +18,16 @@ std::string first_that_opens(const std::vector<std::string>& devices) {
   return {};
 }
 
-/// Whether this is dom0, or another domain that controls Xen. Guests have the type, too.
+/// Returns true in dom0 or another control domain. The hypervisor type is not sufficient, because
+/// it is also "xen" in guests.
 bool controls_xen(const XenFiles& files) {
   const auto type = store::read_text(files.hypervisor + "/type");
   if (!type || !type->starts_with("xen")) return false;
   if (const auto capabilities = store::read_text(files.capabilities)) {
     return capabilities->find("control_d") != std::string::npos;
   }
-  // Without xenfs: dom0 has no uuid until a toolstack gives it one, which needs xenfs.
+  // Without xenfs, identify dom0 by its all-zero UUID. Only a toolstack changes it, and that
+  // requires xenfs.
   return store::read_text(files.hypervisor + "/uuid").value_or("").find_first_not_of("0-\n") ==
          std::string::npos;
 }

@@ -1,4 +1,4 @@
-// Is there a hypervisor to serve guests of (--xen)?
+// Detects whether the daemon runs under Xen and should serve guests (--xen).
 #pragma once
 
 #include <span>
@@ -10,24 +10,25 @@
 
 namespace vxs::process {
 
-/// What was found out, and what the log is to say about it.
+/// The result of the detection.
 struct XenPresence {
-  bool present = false;   ///< guests are to be served
-  bool required = false;  ///< a daemon that cannot serve them is not to start
-  std::string sentence;   ///< one clear line; never empty
+  bool present = false;   ///< the daemon should serve guests
+  bool required = false;  ///< start-up must fail if guests cannot be served
+  std::string sentence;   ///< a single line for the log; never empty
 };
 
-/// Where to look; the initialisers are those of a real host.
+/// The paths to check. The defaults are those of a real host.
 struct XenFiles {
-  /// The event-channel devices of Linux, newest name first, and of the BSDs.
+  /// Event channel devices: the Linux paths, newest first, and then the BSD path.
   std::vector<std::string> devices{"/dev/xen/evtchn", "/proc/xen/evtchn", "/dev/evtchn"};
-  std::string hypervisor = "/sys/hypervisor";           ///< `type` and `uuid` are in it
-  std::string capabilities = "/proc/xen/capabilities";  ///< there if xenfs is mounted
+  std::string hypervisor = "/sys/hypervisor";           ///< contains `type` and `uuid`
+  std::string capabilities = "/proc/xen/capabilities";  ///< exists if xenfs is mounted
 };
 
-/// Decides by `mode`: kOff and kOn do not look. kAuto is kOn in the domain that controls Xen, even
-/// if no device opens there, because its guests have no other Xenstore. Elsewhere it tries to open
-/// the devices. Whether the hypervisor lets us serve guests is found out by opening it for good.
+/// kOff and kOn are obeyed without probing. In Xen's control domain, kAuto is equivalent to kOn
+/// even if no device can be opened, because the guests have no other Xenstore. Elsewhere kAuto
+/// depends on whether a device can be opened. Permission to serve guests is only checked later,
+/// when the daemon opens the hypervisor interfaces.
 [[nodiscard]] XenPresence find_xen(config::XenMode mode, const XenFiles& files = {});
 
 }  // namespace vxs::process
