@@ -238,7 +238,7 @@ Node* TreeImpl::make_run(std::span<const Change> run, Seq seq, Seq step, Allocat
   try {
     for (std::size_t i = run.size(); i-- > 0;) {
       const std::string_view name = split(run[i].path).name;
-      // A node that gets a child has the generation of that change.
+      // A parent takes the generation of the change that creates its child.
       const Seq change = made == nullptr ? i : i + 1;
       Node* node = make({.name = name,
                          .name_hash = ChildName::whole(name).hash,

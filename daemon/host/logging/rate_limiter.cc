@@ -29,7 +29,8 @@ std::optional<std::string> RateLimiter::line(std::uint64_t key, Clock::time_poin
   const auto swallowed = admit(key, now);
   if (!swallowed) return std::nullopt;
   if (*swallowed == 0) return std::string(sentence);
-  return fmt::format("{} ({} such lines left out)", sentence, *swallowed);
+  return fmt::format("{} ({} similar {} suppressed)", sentence, *swallowed,
+                     *swallowed == 1 ? "message" : "messages");
 }
 
 void RateLimiter::forget(std::uint64_t key) { budgets_.erase(key); }

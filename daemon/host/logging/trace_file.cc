@@ -224,7 +224,7 @@ bool TraceFile::write(std::string_view line) {
   }
   left_ -= std::min<std::uint64_t>(left_, line.size());
   if (left_ == 0 && !open()) {
-    spdlog::warn("no other trace file can be begun in the place of {}; tracing is off", file_);
+    spdlog::warn("cannot rotate trace file {}; tracing is disabled", file_);
   }
   return true;
 }

@@ -56,10 +56,10 @@ std::string describe_death() {
   }
   if (WIFSIGNALED(status)) {
     return "the daemon was killed by signal " + std::to_string(WTERMSIG(status)) +
-           " while it started";
+           " during start-up";
   }
-  return "the daemon ended with status " + std::to_string(WEXITSTATUS(status)) +
-         " while it started";
+  return "the daemon exited with status " + std::to_string(WEXITSTATUS(status)) +
+         " during start-up";
 }
 
 /// Runs in the original process: waits for the result of start-up and exits accordingly.
@@ -115,7 +115,7 @@ StartResult<Startup> Startup::in_background() {
   }
   if (second > 0) ::_exit(EXIT_SUCCESS);
   (void)::prctl(PR_SET_CHILD_SUBREAPER, 0);
-  if (::chdir("/") != 0) return start_error("cannot change to /", errno);
+  if (::chdir("/") != 0) return start_error("cannot change directory to /", errno);
   name_daemon_form();
   Startup startup;
   startup.to_parent_ = std::move(write_end);

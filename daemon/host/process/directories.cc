@@ -41,7 +41,8 @@ StartResult<void> make_directory(const std::string& path, mode_t mode) {
     if (is_directory(name)) continue;
     if (::mkdir(name.c_str(), mode) == 0) {
       // mkdir() applies the umask, but the run directory must be accessible to all users.
-      if (::chmod(name.c_str(), mode) != 0) return start_error("cannot chmod " + name, errno);
+      if (::chmod(name.c_str(), mode) != 0)
+        return start_error("cannot set the permissions of " + name, errno);
       sync_name(name);
     } else if (const int error = errno; error != EEXIST || !is_directory(name)) {
       return start_error("cannot create directory " + name, error == EEXIST ? ENOTDIR : error);

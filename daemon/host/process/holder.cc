@@ -150,10 +150,10 @@ bool HolderPatience::wait_for(pid_t pid) {
 }
 
 std::string describe_process(pid_t pid) {
-  if (pid <= 0) return "a process that cannot be seen from here (a container's, or a mightier one)";
+  if (pid <= 0) return "an unknown process (possibly privileged or in another container)";
   const std::string name = "pid " + std::to_string(pid);
   const std::string command = command_line(pid);
-  if (command.empty()) return name + " (its command line cannot be read)";
+  if (command.empty()) return name + " (command line unavailable)";
   return name + " (" + command + ")";
 }
 

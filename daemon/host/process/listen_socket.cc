@@ -29,7 +29,7 @@ struct Address {
 StartResult<Address> make_address(const std::string& path) {
   Address address;
   if (path.empty() || path.size() >= sizeof(address.un.sun_path)) {
-    return start_error("the socket's name " + path + " is over " +
+    return start_error("invalid socket path '" + path + "': expected at most " +
                        std::to_string(sizeof(address.un.sun_path) - 1) + " bytes");
   }
   address.un.sun_family = AF_UNIX;
@@ -78,18 +78,20 @@ StartResult<void> clear_name(const std::string& path, const Address& address,
   struct stat status {};
   if (::lstat(path.c_str(), &status) != 0) {
     if (errno == ENOENT) return {};
-    return start_error("cannot look at " + path, errno);
+    return start_error("cannot stat " + path, errno);
   }
   if (!S_ISSOCK(status.st_mode)) {
-    return start_error(path + " exists and is not a socket; it is left alone");
+    return start_error("cannot listen on " + path + ": the file exists and is not a socket");
   }
   const auto answer = connect_until_refused(path, address, patience);
   if (!answer) return tl::make_unexpected(answer.error());
   // EAGAIN means that the listen queue is full, so there is a listener.
-  if (*answer == EAGAIN) return start_error("socket " + path + " is in use by a busy process");
-  if (*answer == EPROTOTYPE) return start_error(path + " is a socket of another type");
+  if (*answer == EAGAIN)
+    return start_error("socket " + path + " is in use by a process whose listen queue is full");
+  if (*answer == EPROTOTYPE)
+    return start_error("cannot listen on " + path + ": the existing socket has a different type");
   if (*answer != ECONNREFUSED && *answer != ENOENT) {
-    return start_error("cannot tell whether " + path + " is in use", *answer);
+    return start_error("cannot determine whether " + path + " is in use", *answer);
   }
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
     return start_error("cannot remove the stale socket " + path, errno);

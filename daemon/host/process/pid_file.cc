@@ -25,7 +25,7 @@ StartResult<PidFile> PidFile::open(const std::string& path, Descriptor kept) {
 
 StartResult<void> PidFile::clear() {
   if (::ftruncate(lock_.fd(), 0) == 0) return {};
-  return start_error("cannot empty pid file " + path_, errno);
+  return start_error("cannot truncate pid file " + path_, errno);
 }
 
 StartResult<void> PidFile::publish(pid_t pid) {

@@ -109,7 +109,7 @@ pid_t find_holder(const config::Config& config) {
 }
 
 std::string served_by(const std::string& socket_path, pid_t pid) {
-  return socket_path + " is served already, by " + describe_process(pid);
+  return socket_path + " is already served by " + describe_process(pid);
 }
 
 /// Waits until `holder` replies or exits. Returns the "already served" message, or an empty string
@@ -123,8 +123,8 @@ StartResult<std::string> wait_for_answer(const config::Config& config, pid_t hol
     if (!question.connection) question = ask(path);
     if (is_answered(question)) {
       if (is_for(question.listener, config)) return served_by(path, question.listener);
-      return start_error(refusal + "; on the socket " + path + " " +
-                         describe_process(question.listener) + " answers");
+      return start_error(refusal + "; socket " + path + " is in use by " +
+                         describe_process(question.listener));
     }
     // Never signal the service manager (pid 1), which only stores descriptors on behalf of
     // services.
@@ -132,7 +132,7 @@ StartResult<std::string> wait_for_answer(const config::Config& config, pid_t hol
       told = handles(holder, SIGHUP) && ::kill(holder, SIGHUP) == 0;
     }
     if (Clock::now() >= until) {
-      return start_error(refusal + "; on the socket " + path + " nobody answers");
+      return start_error(refusal + "; no reply on socket " + path);
     }
   }
   return std::string();
@@ -149,8 +149,8 @@ StartResult<InstanceOrServed> start_beside(const config::Config& config, StartEr
       auto served = wait_for_answer(config, holder, until, refusal.text);
       if (!served) return tl::make_unexpected(std::move(served).error());
       if (!served->empty()) return InstanceOrServed(*std::move(served));
-      // retry once: an exiting daemon may hold only some locks
     } else if (std::exchange(again, true)) {
+      // Give up after one retry, which covers an exiting daemon that had released only some locks.
       return tl::make_unexpected(std::move(refusal));
     }
     auto instance = Instance::acquire(config);

@@ -40,14 +40,16 @@ XenPresence find_xen(config::XenMode mode, const XenFiles& files) {
     return {.present = true, .required = true, .sentence = "--xen on: serving guests"};
   }
   if (controls_xen(files)) {
-    return {
-        .present = true, .required = true, .sentence = "this is a host with Xen: serving guests"};
+    return {.present = true,
+            .required = true,
+            .sentence = "running in the Xen control domain: serving guests"};
   }
   const std::string device = first_that_opens(files.devices);
   if (!device.empty()) {
-    return {.present = true, .sentence = "Xen is here (" + device + " opens): serving guests"};
+    return {.present = true, .sentence = "Xen detected (" + device + "): serving guests"};
   }
-  return {.sentence = "no event-channel device opens, so there is no Xen: serving sockets only"};
+  return {.sentence =
+              "Xen not detected (cannot open an event channel device): serving sockets only"};
 }
 
 }  // namespace vxs::process

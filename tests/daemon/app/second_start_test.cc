@@ -102,7 +102,7 @@ TEST_F(SecondStart, Bug_I8_OfWhatServesAlreadyIsASuccess) {
   for (const auto& words : forms) {
     const auto second = start_beside(first_, words);
     EXPECT_EQ(second.status, 0) << second.text;
-    EXPECT_THAT(second.text, AllOf(HasSubstr("served already"), HasSubstr(named(first_.pid()))));
+    EXPECT_THAT(second.text, AllOf(HasSubstr("already served"), HasSubstr(named(first_.pid()))));
     expect_served();
   }
 }
@@ -127,7 +127,7 @@ TEST_F(SecondStart, Bug_I8_OfWhatDoesNotAnswerIsRefused) {
   const auto second = start_beside(first_, {});
   ASSERT_EQ(::kill(daemon, SIGCONT), 0);
   EXPECT_EQ(second.status, 1) << second.text;
-  EXPECT_THAT(second.text, HasSubstr("nobody answers"));
+  EXPECT_THAT(second.text, HasSubstr("no reply on socket"));
 }
 
 // The host had no Xenstore afterwards, and the launcher thought it had.
@@ -193,7 +193,7 @@ TEST_F(SecondStart, Bug_I8_WithAFaultyConfigurationIsASuccessWhereADaemonServes)
   for (const auto& words : forms) {
     const auto second = start_beside(first_, words);
     EXPECT_EQ(second.status, 0) << second.text;
-    EXPECT_THAT(second.text, AllOf(HasSubstr("no-such-key"), HasSubstr("served already")));
+    EXPECT_THAT(second.text, AllOf(HasSubstr("no-such-key"), HasSubstr("already served")));
     EXPECT_EQ(start_beside(first_, words, first_.dir() + "/elsewhere").status, 1);
   }
 }

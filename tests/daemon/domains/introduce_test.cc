@@ -316,7 +316,7 @@ TEST_F(Introduce, Bug_PermissionsDoNotFloodTheLogWhenXenDoesNotAnswer) {
   run->clock.now_us += 10'000'000;
   EXPECT_EQ(set_perms(one, "/mine", {"n5", "r100"}), "OK");
   ASSERT_EQ(run->observer.warnings.size(), 2U);
-  EXPECT_THAT(run->observer.warnings.back(), testing::HasSubstr("59 such lines left out"));
+  EXPECT_THAT(run->observer.warnings.back(), testing::HasSubstr("59 similar messages suppressed"));
 }
 
 }  // namespace

@@ -149,7 +149,7 @@ TEST_F(HostileRingTest, A17_FreezingAndConnectingForEverFloodsNoLog) {
   clock.now_us += 11'000'000;
   set(guest, protocol::kRingReqProd, 0x40000000);
   ASSERT_EQ(observer.warnings.size(), 2U);
-  EXPECT_NE(observer.warnings[1].find("99 such lines"), std::string::npos);
+  EXPECT_NE(observer.warnings[1].find("99 similar messages"), std::string::npos);
 }
 
 class ShortJournalRingTest : public RingTest {

@@ -102,7 +102,7 @@ TEST_F(DaemonForm, I5_ParentPrintsTheDaemonsErrorAndExitsOne) {
 TEST_F(DaemonForm, I5_ParentSaysHowTheDaemonDied) {
   support::ChildProcess parent = start({"-F", in("pid")}, {{"TINY_DIE", "9"}});
   EXPECT_EQ(exit_code(parent), 1);
-  EXPECT_THAT(output(), HasSubstr("killed by signal 9 while it started"));
+  EXPECT_THAT(output(), HasSubstr("killed by signal 9 during start-up"));
 }
 
 TEST_F(DaemonForm, I5_SecondInstanceFailsThroughTheParentToo) {

@@ -120,14 +120,14 @@ TEST_F(Listen, WhatIsNoStreamSocketIsNotTouched) {
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
   ASSERT_EQ(::unlink(path_.c_str()), 0);
   const Descriptor datagram = bound_elsewhere(path_, SOCK_DGRAM);
-  EXPECT_THAT(ListenSocket::open(path_).error().text, HasSubstr("another type"));
+  EXPECT_THAT(ListenSocket::open(path_).error().text, HasSubstr("different type"));
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
 }
 
 TEST_F(Listen, NameThatIsTooLongIsAnError) {
   const auto socket = ListenSocket::open("/" + std::string(120, 'x'));
   ASSERT_FALSE(socket.has_value());
-  EXPECT_THAT(socket.error().text, HasSubstr("over 107 bytes"));
+  EXPECT_THAT(socket.error().text, HasSubstr("at most 107 bytes"));
 }
 
 TEST(MakeDirectory, ModeIsExactWhateverTheUmaskAndExistingOnesStay) {
@@ -146,8 +146,8 @@ TEST(Holder, NamesPidAndCommandLine) {
   const std::string self = describe_process(::getpid());
   EXPECT_THAT(self, HasSubstr("pid " + std::to_string(::getpid()) + " ("));
   EXPECT_THAT(self, HasSubstr("daemon_process_test"));
-  EXPECT_THAT(describe_process(0), HasSubstr("cannot be seen from here"));
-  EXPECT_THAT(describe_process(0x3FFFFFFF), HasSubstr("cannot be read"));
+  EXPECT_THAT(describe_process(0), HasSubstr("an unknown process"));
+  EXPECT_THAT(describe_process(0x3FFFFFFF), HasSubstr("command line unavailable"));
 }
 
 TEST(Holder, TellsTheLivingFromThoseThatAreEnding) {
