@@ -41,7 +41,7 @@ struct SystemState {
 
   std::map<DomId, DomainState> domains;
   std::map<ConnectionId, ConnectionState> connections;
-  /// run-time overrides, keyed by GET_QUOTA name
+  /// Run-time overrides, keyed by GET_QUOTA name.
   std::map<std::string, std::uint32_t> global_quotas;
 
   /// Applies one change. Returns false, leaving the state unchanged, if the change is inconsistent
