@@ -25,13 +25,13 @@ StartResult<PidFile> PidFile::open(const std::string& path, Descriptor kept) {
 
 StartResult<void> PidFile::clear() {
   if (::ftruncate(lock_.fd(), 0) == 0) return {};
-  return start_error("cannot empty pid file " + path_, errno);
+  return start_error("cannot truncate pid file " + path_, errno);
 }
 
 StartResult<void> PidFile::publish(pid_t pid) {
   if (!lock_.is_at(path_)) {
     auto lock = FileLock::acquire_now(path_, "pid file");
-    if (!lock) return {};  // another daemon's, or there is no such place now
+    if (!lock) return {};  // another daemon owns the file, or its directory was removed
     lock_ = *std::move(lock);
   }
   const std::string text = std::to_string(pid) + "\n";
