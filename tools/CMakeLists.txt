@@ -17,6 +17,7 @@ vxs_library(vxs_tool
     vxs/export.cc
     vxs/fleet.cc
     vxs/fsck.cc
+    vxs/help.cc
     vxs/history_order.cc
     vxs/import.cc
     vxs/json.cc
@@ -33,6 +34,7 @@ vxs_library(vxs_tool
     vxs/open_store.cc
     vxs/options.cc
     vxs/output.cc
+    vxs/pager.cc
     vxs/path.cc
     vxs/permission.cc
     vxs/pin.cc

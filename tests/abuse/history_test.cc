@@ -345,7 +345,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   EXPECT_NE(named, std::string::npos);
   EXPECT_EQ(log.find("dom2 wrote more than its share", named + 1), std::string::npos);
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
-  EXPECT_THAT(vxs("fsck"), HasSubstr(": no findings"));
+  EXPECT_THAT(vxs("fsck"), HasSubstr(": no problems found"));
 }
 
 /// A daemon that is told what to keep out of history.

@@ -122,7 +122,7 @@ TEST(Questions, WhyDidAVmWithAReusedDomidFail) {
 }
 
 TEST(Questions, WhichNodesOutlivedTheirDomain) {
-  const std::string out = ask({"lives", "--left"});
+  const std::string out = ask({"vms", "--orphans"});
   EXPECT_THAT(out, ContainsRegex("earlier1/12 .*destroyed, left [0-9]+ nodes"));
   EXPECT_THAT(out, HasSubstr("\n    /local/domain/0/backend/vbd/12 "));
   EXPECT_THAT(out, Not(HasSubstr("web1/1 ")));

@@ -301,7 +301,7 @@ TEST(DaemonDown, OnlyAnAbsentDaemonIsToBeStarted) {
     survey.daemon = tl::make_unexpected(error);
     return tools::find_troubles(survey).at(0).advice;
   };
-  EXPECT_THAT(advice("no daemon answers at /s: Connection refused"), HasSubstr("systemctl start"));
+  EXPECT_THAT(advice("cannot connect to /s: Connection refused"), HasSubstr("systemctl start"));
   EXPECT_THAT(advice("the daemon at /s did not answer within 5 s"),
               testing::Not(HasSubstr("systemctl")));
 }

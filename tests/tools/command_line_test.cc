@@ -36,8 +36,62 @@ TEST_F(CommandLineTest, UsageErrorsAreExitCodeTwo) {
     const Outcome run = vxs(arguments);
     EXPECT_EQ(run.exit_code, 2) << testing::PrintToString(arguments) << run.err;
     EXPECT_THAT(run.err, testing::StartsWith("vxs: "));
+    EXPECT_THAT(run.err, HasSubstr("\nUsage: vxs "));
     EXPECT_EQ(run.out, "");
   }
+}
+
+TEST_F(CommandLineTest, HelpAndVersionAreAlsoCommands) {
+  const Outcome bare = run_vxs({});
+  EXPECT_EQ(bare.exit_code, 0);
+  EXPECT_EQ(bare.out, vxs({"--help"}).out);
+  EXPECT_EQ(bare.out, vxs({"help"}).out);
+  EXPECT_EQ(vxs({"help", "log"}).out, vxs({"log", "--help"}).out);
+  EXPECT_THAT(vxs({"help", "pin", "add"}).out,
+              HasSubstr("Usage: vxs pin add [OPTIONS] NAME [REV]"));
+  EXPECT_EQ(vxs({"version"}).out, vxs({"--version"}).out);
+}
+
+TEST_F(CommandLineTest, UsageErrorsNameTheMistakeAndTheCommand) {
+  struct Case {
+    std::vector<std::string> arguments;
+    std::string message, usage;
+  };
+  const std::vector<Case> cases{
+      {{"lgo"}, "unknown command 'lgo'; did you mean 'log'?", "[OPTIONS] COMMAND"},
+      {{"lgo", "--help"}, "unknown command 'lgo'; did you mean 'log'?", "[OPTIONS] COMMAND"},
+      {{"help", "blaem"}, "unknown command 'blaem'; did you mean 'blame'?", "[OPTIONS] COMMAND"},
+      {{"list"}, "unknown command 'list'; did you mean 'vms'?", "[OPTIONS] COMMAND"},
+      {{"nonsense"}, "unknown command 'nonsense'", "[OPTIONS] COMMAND"},
+      {{"pin", "name"}, "unknown command 'pin name'", "pin add"},
+      {{"pin", "rm"}, "missing argument NAME", "pin rm"},
+      {{"top", "--sinse=1h"}, "unknown option '--sinse'; did you mean '--since'?", "top"},
+      {{"--all", "status"}, "option '--all' must follow 'status'", "status"},
+      {{"top", "--since"}, "option --since requires a value", "top"},
+      {{"top", "-n", "x"}, "invalid value 'x' for --limit: expected a non-negative integer", "top"},
+      {{"top", "--by", "x"}, "invalid value 'x' for --by: expected one of client, path", "top"},
+      {{"path", "/a", "/b"}, "unexpected argument '/b'", "path"},
+      {{"restore", "/a"}, "missing option --at REV", "restore [OPTIONS] --at REV PATH"},
+      {{"restore", "/a", "--at", "1", "--apply", "--dry-run"},
+       "--apply cannot be combined with --dry-run",
+       "restore"},
+      {{"wait", "/", "--timeout", "x"},
+       "invalid timeout 'x': expected a duration such as 10s or 2m30s",
+       "wait"},
+  };
+  for (const auto& [arguments, message, usage] : cases) {
+    const Outcome run = vxs(arguments);
+    EXPECT_EQ(run.exit_code, 2) << message;
+    EXPECT_THAT(run.err, testing::StartsWith("vxs: " + message + "\nUsage: vxs " + usage));
+  }
+}
+
+TEST_F(CommandLineTest, GlobalOptionsWorkAfterTheCommand) {
+  const Outcome after =
+      run_vxs({"log", "--json", "--no-pager", "--state-dir", dir_.path()}, environment());
+  EXPECT_EQ(after.exit_code, 0) << after.err;
+  EXPECT_EQ(after.out, vxs({"--json", "log"}).out);
+  EXPECT_EQ(run_vxs({"pin", "list", "--state-dir", dir_.path()}, environment()).exit_code, 0);
 }
 
 TEST_F(CommandLineTest, AMissingRepositoryIsExitCodeThree) {
@@ -47,7 +101,7 @@ TEST_F(CommandLineTest, AMissingRepositoryIsExitCodeThree) {
                                                                      {"diff", "1", "2"},
                                                                      {"blame", "/"},
                                                                      {"conflicts"},
-                                                                     {"lives"},
+                                                                     {"vms"},
                                                                      {"top"},
                                                                      {"wait", "/"},
                                                                      {"watches", "/"},

@@ -116,13 +116,13 @@ TEST_F(DaemonTest, ADaemonThatHangsOrDiedIsNamedAndTheHistoryIsShown) {
   const Outcome hangs = vxs({"log"});
   EXPECT_EQ(hangs.exit_code, 0);
   EXPECT_FALSE(hangs.out.empty());
-  EXPECT_THAT(hangs.err, HasSubstr("the last changes may be missing: the daemon at " +
+  EXPECT_THAT(hangs.err, HasSubstr("recent changes may be missing: the daemon at " +
                                    daemon_->socket_path() + " did not answer within 2 s"));
   daemon_->kill9();
   const Outcome died = vxs({"log"});
   EXPECT_EQ(died.exit_code, 0);
   EXPECT_FALSE(died.out.empty());
-  EXPECT_THAT(died.err, HasSubstr("the last changes may be missing: no daemon answers at " +
+  EXPECT_THAT(died.err, HasSubstr("recent changes may be missing: cannot connect to " +
                                   daemon_->socket_path()));
   daemon_->restart();
   EXPECT_EQ(daemon_->terminate(), 0);
@@ -148,23 +148,23 @@ TEST_F(DaemonTest, PinsAMomentAndFindsItByItsName) {
   support::WireClient dom0(daemon_->socket_path());
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0before", 14)).is_error());
   ASSERT_EQ(eventually({"log", "/tool/x"}).exit_code, 0);
-  const Outcome pinned = vxs({"pin", "before-upgrade"});
+  const Outcome pinned = vxs({"pin", "add", "before-upgrade"});
   EXPECT_EQ(pinned.exit_code, 0) << pinned.err;
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0after", 13)).is_error());
   EXPECT_EQ(vxs({"at", "before-upgrade", "read", "/tool/x"}).out, "before\n");
   EXPECT_THAT(vxs({"log", "--pin", "before-upgrade", "/tool/x"}).out, HasSubstr("/tool/x before"));
-  const Outcome pins = vxs({"--json", "pins"});
+  const Outcome pins = vxs({"--json", "pin", "list"});
   EXPECT_EQ(nlohmann::json::parse(pins.out)["name"], "before-upgrade") << pins.out << pins.err;
-  EXPECT_THAT(vxs({"pins"}).out, HasSubstr("before-upgrade"));
+  EXPECT_THAT(vxs({"pin"}).out, HasSubstr("before-upgrade"));
 
-  EXPECT_THAT(vxs({"pin", "before-upgrade"}).err,
+  EXPECT_THAT(vxs({"pin", "add", "before-upgrade"}).err,
               HasSubstr("there is a pin before-upgrade already"));
-  EXPECT_EQ(vxs({"pin", "1234"}).exit_code, 2);
-  EXPECT_EQ(vxs({"pin", "a/b"}).exit_code, 3);
-  EXPECT_EQ(vxs({"pin", "--remove", "before-upgrade"}).exit_code, 0);
-  EXPECT_EQ(vxs({"pins"}).out, "");
+  EXPECT_EQ(vxs({"pin", "add", "1234"}).exit_code, 2);
+  EXPECT_EQ(vxs({"pin", "add", "a/b"}).exit_code, 3);
+  EXPECT_EQ(vxs({"pin", "rm", "before-upgrade"}).exit_code, 0);
+  EXPECT_EQ(vxs({"pin", "list"}).out, "");
   daemon_->kill9();
-  EXPECT_THAT(vxs({"pin", "late"}).err, HasSubstr("start it first"));
+  EXPECT_THAT(vxs({"pin", "add", "late"}).err, HasSubstr("start vxenstored first"));
 }
 
 TEST_F(DaemonTest, RemovesValuesFromTheWholeHistory) {
@@ -215,7 +215,7 @@ TEST_F(DaemonTest, Bug_FsckReadsTheJournalThatBelongsToTheState) {
   const support::TempDir copy;
   copy_from_daemon(daemon_->pid(), daemon_->state_dir(), copy.path());
   const std::string journal = copy.path() + "/journal";
-  EXPECT_THAT(vxs({"--state-dir", copy.path(), "fsck"}).out, HasSubstr("none in " + journal));
+  EXPECT_THAT(vxs({"--state-dir", copy.path(), "fsck"}).out, HasSubstr("not found in " + journal));
   copy_from_daemon(daemon_->pid(), daemon_->journal_dir(), journal);
   EXPECT_EQ(vxs({"--state-dir", copy.path(), "fsck"}).exit_code, 0);
   ASSERT_TRUE(damage(journal, "needle"));

@@ -101,7 +101,7 @@ TEST_F(VxsFoldedTest, AtGivesTheTreeAfterTheFoldAndSaysSo) {
   const test::Outcome run = vxs({"at", "3", "read", "/a"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "2\n");
-  EXPECT_THAT(run.err, HasSubstr("Seq 2 to 5 share one commit"));
+  EXPECT_THAT(run.err, HasSubstr("#2 to #5 are squashed into one commit"));
   EXPECT_EQ(vxs({"at", "5", "read", "/a"}).err, "");
   EXPECT_EQ(vxs({"at", "1", "read", "/a"}).out, "0\n");
 }
@@ -131,7 +131,7 @@ TEST_F(VxsFoldedTest, Bug_WhoListedEverythingIsNotBlamedForWhatIsNotListed) {
 TEST_F(VxsFoldedTest, Bug_DiffSaysThatAMomentIsWithinAFoldToo) {
   const test::Outcome run = vxs({"diff", "3", "6"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
-  EXPECT_THAT(run.err, HasSubstr("Seq 2 to 5 share one commit"));
+  EXPECT_THAT(run.err, HasSubstr("#2 to #5 are squashed into one commit"));
   EXPECT_EQ(vxs({"diff", "1", "5"}).err, "");
 }
 

@@ -32,8 +32,8 @@ class FsckTest : public SampleTest {
 TEST_F(FsckTest, AGoodRepositoryHasNoFindings) {
   const Outcome run = vxs({"fsck"});
   EXPECT_EQ(run.exit_code, 0) << run.out << run.err;
-  EXPECT_THAT(run.out, HasSubstr("11 commits, 1 failed transactions"));
-  EXPECT_THAT(run.out, HasSubstr("no findings"));
+  EXPECT_THAT(run.out, HasSubstr("11 commits, 1 failed transaction,"));
+  EXPECT_THAT(run.out, HasSubstr("no problems found"));
   const auto summary = objects(vxs({"fsck", "--json"}).out).back();
   EXPECT_EQ(summary["part"], "summary");
   EXPECT_EQ(summary["findings"], 0);
@@ -44,7 +44,7 @@ TEST_F(FsckTest, AMissingObjectIsAFindingThatSaysWhatToDo) {
   const Outcome run = vxs({"fsck"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.out, HasSubstr(history_.nasty.hex()));
-  EXPECT_THAT(run.out, HasSubstr("what to do: fetch the object from a mirror"));
+  EXPECT_THAT(run.out, HasSubstr("hint: fetch the object from a mirror"));
 }
 
 // Somebody copied a repository without its refs: git does not even call it one without that folder.
@@ -53,7 +53,7 @@ TEST_F(FsckTest, ACopyWithoutRefsIsAFinding) {
   std::filesystem::remove(repository_.path() + "/packed-refs");
   const Outcome run = vxs({"fsck"});
   EXPECT_EQ(run.exit_code, 1) << run.out << run.err;
-  EXPECT_THAT(run.out, HasSubstr("refs/heads/main names no commit"));
+  EXPECT_THAT(run.out, HasSubstr("refs/heads/main does not point to a commit"));
 }
 
 TEST_F(FsckTest, ADamagedObjectIsAFinding) {

@@ -79,9 +79,10 @@ TEST_F(LiveTest, WaitGivesUpAfterItsTime) {
   (void)support::eventually([&] {
     outcome = vxs({"wait", "/tool/x = 2", "--timeout", "1s"});
     EXPECT_EQ(outcome.exit_code, 1);
-    return outcome.err.find("the daemon does not answer") == std::string::npos;
+    return outcome.err.find("the daemon is not responding") == std::string::npos;
   });
-  EXPECT_THAT(outcome.err, HasSubstr("/tool/x = 1"));
+  EXPECT_THAT(outcome.err,
+              HasSubstr("timed out after 1s waiting for '/tool/x = 2': currently /tool/x = 1"));
   EXPECT_EQ(vxs({"wait", "/tool/x != 2"}).exit_code, 0);
   EXPECT_EQ(vxs({"wait", "!/tool/y"}).exit_code, 0);
   EXPECT_EQ(vxs({"wait", "web1@22:35:x"}).exit_code, 2);
@@ -122,6 +123,9 @@ TEST_F(LiveTest, RestoreRefusesWhatOthersHaveChangedSince) {
   const std::string later = now();
   ASSERT_EQ(write(client_, "/tool/b", "4"), "");
   await_history("/tool/b", "4");
+  const std::string unrestored = read(client_, "/tool/b");
+  EXPECT_THAT(vxs({"restore", "/tool/b", "--at", later, "--dry-run"}).err, HasSubstr("dry run"));
+  EXPECT_EQ(read(client_, "/tool/b"), unrestored);
   outcome = vxs({"restore", "/tool/b", "--at", later, "--apply"});  // by vxs
   EXPECT_EQ(read(client_, "/tool/b"), "1") << outcome.out << outcome.err;
   await_history("/tool/b", "1");
@@ -155,7 +159,7 @@ TEST_F(LiveTest, Bug_RestoreLeavesGoneWhatOthersHaveRemoved) {
   }));
   const Outcome outcome = vxs({"restore", "/tool/a", "--at", then, "--apply"});
   EXPECT_EQ(outcome.exit_code, 1) << outcome.out;
-  EXPECT_THAT(outcome.out, HasSubstr("removed it since, with #"));
+  EXPECT_THAT(outcome.out, HasSubstr("removed the node later, in #"));
   EXPECT_EQ(read(client_, "/tool/a/b"), "ENOENT");
 }
 
@@ -184,7 +188,7 @@ TEST_F(LiveTest, RestoreTakesNoOtherHostsHistory) {
   const Outcome outcome =
       vxs({"--repository", copy, "restore", "/tool/a", "--at", "now", "--apply"});
   EXPECT_EQ(outcome.exit_code, 1);
-  EXPECT_THAT(outcome.err, HasSubstr("--force restores from there"));
+  EXPECT_THAT(outcome.err, HasSubstr("use --force to restore from another history"));
   EXPECT_EQ(read(client_, "/tool/a"), "ENOENT");
 }
 
@@ -197,7 +201,7 @@ TEST_F(LiveTest, RestoreLeavesTheKeysOfDevicesAlone) {
   await_history(state, "4");
   const Outcome outcome = vxs({"restore", state, "--at", then, "--apply"});
   EXPECT_EQ(outcome.exit_code, 1);
-  EXPECT_THAT(outcome.out, HasSubstr("refused: a driver uses it"));
+  EXPECT_THAT(outcome.out, HasSubstr("refused: a driver uses this node"));
   EXPECT_EQ(read(client_, state), "4");
 }
 

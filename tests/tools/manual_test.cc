@@ -20,18 +20,19 @@ namespace vxs::test {
 namespace {
 
 const std::vector<std::string> kCommands{
-    "why",     "lives",  "log",   "show",      "at",   "diff",   "top",     "restore", "wait",
+    "why",     "vms",    "log",   "show",      "at",   "diff",   "top",     "restore", "wait",
     "watches", "report", "blame", "conflicts", "path", "status", "metrics", "quota",   "fsck",
-    "export",  "import", "fleet", "retention", "pin",  "pins",   "redact",  "web"};
+    "export",  "import", "fleet", "retention", "pin",  "redact", "web"};
 
 /// "--follow", "-p", … in the option column of help.
 std::set<std::string> options_of_help(const std::string& help) {
   std::set<std::string> options;
-  const std::regex line("^  (-[^ ].*)$", std::regex::multiline);
+  const std::regex line("^  (?:    )?(-[^ ].*)$", std::regex::multiline);
   const std::regex option("(^|,)(--?[A-Za-z][A-Za-z-]*)");
   for (auto each = std::sregex_iterator(help.begin(), help.end(), line);
        each != std::sregex_iterator(); ++each) {
-    const std::string text = (*each)[1].str();
+    std::string text = (*each)[1].str();
+    if (text.compare(2, 2, ", ") == 0) text.erase(3, 1);  // "-n, --limit"
     const std::string names = text.substr(0, text.find(' '));
     for (auto name = std::sregex_iterator(names.begin(), names.end(), option);
          name != std::sregex_iterator(); ++name) {
@@ -89,14 +90,26 @@ TEST(ManualTest, OptionsOfEachCommandAreThoseOfItsHelp) {
 
 TEST(ManualTest, NamesEveryCommandOfHelp) {
   const std::string help = run_vxs({"--help"}).out;
-  const std::string commands = help.substr(help.find("Subcommands:"));
+  const std::string commands = help.substr(0, help.find("Global options:"));
   std::set<std::string> named;
   const std::regex line("^  ([a-z]+) ", std::regex::multiline);
   for (auto each = std::sregex_iterator(commands.begin(), commands.end(), line);
        each != std::sregex_iterator(); ++each) {
     named.insert((*each)[1].str());
   }
-  EXPECT_EQ(named, std::set<std::string>(kCommands.begin(), kCommands.end()));
+  std::set<std::string> expected(kCommands.begin(), kCommands.end());
+  expected.insert({"help", "version"});
+  EXPECT_EQ(named, expected);
+}
+
+TEST(ManualTest, EveryCommandHasExamplesAndNoParserInternals) {
+  for (const std::string& command : kCommands) {
+    const std::string help = run_vxs({"help", command}).out;
+    EXPECT_THAT(help, testing::HasSubstr("\nUsage: vxs " + command + ' '));
+    EXPECT_THAT(help, testing::HasSubstr("\nExamples:\n  vxs " + command));
+    EXPECT_THAT(help,
+                testing::Not(testing::ContainsRegex("REQUIRED|Excludes|UINT|MOMENT|[0-9]x\\)")));
+  }
 }
 
 std::string printed_by(const std::string& command) {
@@ -120,8 +133,11 @@ std::string completed(const std::string& words, int last, const std::string& soc
 
 TEST(ManualTest, BashCompletesWhatHelpLists) {
   for (const std::string& command : kCommands) {
-    EXPECT_EQ(completed(command, 1), command == "pin" ? "pin pins\n" : command + "\n");
+    EXPECT_EQ(completed(command, 1), command + "\n");
   }
+  EXPECT_EQ(completed("pin a", 2), "add\n");
+  EXPECT_EQ(completed("help bl", 2), "blame\n");
+  EXPECT_EQ(completed("--config /etc/x log --lim", 4), "--limit\n");
   EXPECT_EQ(completed("log --si", 2), "--since\n");
   EXPECT_EQ(completed("log --op intro", 3), "introduced\n");
   EXPECT_EQ(completed("--color ne", 2), "never\n");

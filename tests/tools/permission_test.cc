@@ -56,7 +56,8 @@ class Unprivileged : public testing::Test {
     const Outcome run = vxs(arguments);
     EXPECT_EQ(run.exit_code, 3) << run.out;
     EXPECT_THAT(run.out, HasSubstr(kRunAsRoot));
-    EXPECT_THAT(run.out, Not(testing::ContainsRegex("systemctl|start it|no daemon|vxenstored_up")));
+    EXPECT_THAT(run.out,
+                Not(testing::ContainsRegex("systemctl|start vxenstored|no daemon|vxenstored_up")));
   }
   void expect_all_commands_denied() const {
     const std::string file = scratch_.path() + "/file";
@@ -67,7 +68,7 @@ class Unprivileged : public testing::Test {
                                           {"metrics", "--output", file},
                                           {"metrics", "--listen", "127.0.0.1:9817"},
                                           {"why", "web1"},
-                                          {"lives"},
+                                          {"vms"},
                                           {"log"},
                                           {"show", "1"},
                                           {"at", "now", "ls", "/"},
@@ -84,9 +85,9 @@ class Unprivileged : public testing::Test {
                                           {"export", file},
                                           {"import", file},
                                           {"retention"},
-                                          {"pin", "name"},
-                                          {"pin", "--remove", "name"},
-                                          {"pins"},
+                                          {"pin", "add", "name"},
+                                          {"pin", "rm", "name"},
+                                          {"pin", "list"},
                                           {"redact", "--history", "/secret"},
                                           {"web"}};
     for (const Arguments& command : commands) expect_denied(command);

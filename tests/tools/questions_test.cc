@@ -64,9 +64,9 @@ TEST_F(QuestionsTest, AreAnsweredInATenthOfASecond) {
   ask({"at", "@1700000060", "ls", "/local/domain/1"}, "first");
   ask({"diff", "20", middle, "/tool"}, "");
   ask({"blame", "/local/domain/1"}, "/local/domain/1/name = first");
-  ask({"lives", "-n", "10"}, "vm");
-  ask({"lives", "early"}, "early/2");
-  ask({"lives", "--left"}, "left/32000");
+  ask({"vms", "-n", "10"}, "vm");
+  ask({"vms", "early"}, "early/2");
+  ask({"vms", "--orphans"}, "left/32000");
   ask({"top"}, "changes");
   ask({"diff", "--starts", "first", "early"}, "");
   ask({"why", "first"}, "first = dom1");

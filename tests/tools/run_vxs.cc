@@ -52,6 +52,9 @@ Outcome run_vxs_on_terminal(const std::vector<std::string>& arguments,
   if (child < 0) throw std::runtime_error("forkpty failed");
   if (child == 0) {
     unsetenv("NO_COLOR");
+    unsetenv("VXS_PAGER");
+    unsetenv("LESS");
+    setenv("PAGER", "cat", 1);  // an interactive pager would wait for input
     setenv("TZ", "UTC", 1);
     for (const auto& [name, value] : environment) setenv(name.c_str(), value.c_str(), 1);
     execv(binary.c_str(), argv.data());

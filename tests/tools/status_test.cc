@@ -88,7 +88,7 @@ std::string unwrapped(std::string text) {
 TEST_F(StatusTest, WithoutADaemonSaysSoAndShowsTheRest) {
   const Outcome run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1) << run.err;
-  EXPECT_THAT(unwrapped(run.out), HasSubstr("! no daemon answers at " + socket_path()));
+  EXPECT_THAT(unwrapped(run.out), HasSubstr("! cannot connect to " + socket_path()));
   EXPECT_THAT(unwrapped(run.out), HasSubstr("If no daemon is running: systemctl start xenstored;"));
   EXPECT_THAT(run.out, HasSubstr("ends with Seq 11, of "));
   const Outcome all = vxs({"status", "--all"});

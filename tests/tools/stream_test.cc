@@ -312,7 +312,7 @@ TEST_F(OursToStock, H8_TheStockDaemonStartsFromWhatWeExport) {
   const std::string before = listing(ours.dir());
   ours.kill9();  // the journal has it
 
-  const Outcome run = vxs(ours.dir(), {"export", "--version", "1", "--json", file_});
+  const Outcome run = vxs(ours.dir(), {"export", "--stream-version", "1", "--json", file_});
   ASSERT_EQ(run.exit_code, 0) << run.out << run.err;
   const auto json = nlohmann::json::parse(run.out);
   std::vector<std::string> sentences;
@@ -337,7 +337,7 @@ TEST_F(OursToStock, H8_AStateWithoutXenIsEnoughForTheStockDaemon) {
   WireClient dom0(ours.socket_path());
   write(dom0, "/a/b/c", "value");
   ASSERT_TRUE(ours.terminate());
-  ASSERT_EQ(vxs(ours.dir(), {"export", "--version", "1", file_}).exit_code, 0);
+  ASSERT_EQ(vxs(ours.dir(), {"export", "--stream-version", "1", file_}).exit_code, 0);
   FakeMachine machine;
   StockDaemon stock = start_stock(machine);
   EXPECT_EQ(WireClient(stock.socket_path()).call(kRead, zstrings({"/a/b/c"})).payload, "value");
@@ -353,7 +353,7 @@ TEST_F(StreamTest, OurStateMovesToAnotherDirectory) {
   // Beside the running daemon; the same once it ended.
   const Outcome live = vxs(ours.dir(), {"export", file_});
   ASSERT_EQ(live.exit_code, 0) << live.err;
-  EXPECT_THAT(live.out, HasSubstr("version 2, Seq "));
+  EXPECT_THAT(live.out, testing::ContainsRegex(" at #[0-9]+ to .* \\(stream version 2\\)"));
   const std::string bytes = support::contents(file_);
   EXPECT_EQ(std::filesystem::status(file_).permissions(),
             std::filesystem::perms::owner_read | std::filesystem::perms::owner_write);
@@ -385,11 +385,10 @@ TEST_F(StreamTest, ImportRefusesAStateThatIsThere) {
   ASSERT_EQ(vxs(ours.dir(), {"export", file_}).exit_code, 0);
   const Outcome beside = vxs(ours.dir(), {"import", file_});
   EXPECT_EQ(beside.exit_code, 1);
-  EXPECT_THAT(beside.err, HasSubstr(ours.journal_dir() + " holds a state already"));
+  EXPECT_THAT(beside.err, HasSubstr(ours.journal_dir() + " is not empty"));
   ASSERT_TRUE(ours.terminate());
   std::filesystem::remove_all(ours.journal_dir());
-  EXPECT_THAT(vxs(ours.dir(), {"import", file_}).err,
-              HasSubstr("history.git holds a state already"));
+  EXPECT_THAT(vxs(ours.dir(), {"import", file_}).err, HasSubstr("history.git is not empty"));
   std::filesystem::remove_all(ours.state_dir());
   // All that a take-over leaves which could not read its stream.
   std::filesystem::create_directory(files_.path() + "/j");
@@ -419,12 +418,39 @@ TEST_F(StreamTest, WhatIsNoStreamIsSaidWithRecordAndByte) {
   EXPECT_FALSE(std::filesystem::exists(rundir + "/journal"));
 }
 
+TEST_F(StreamTest, DashMeansStandardOutputAndInput) {
+  VxenstoredProcess ours({.parent_dir = "/dev/shm"});
+  WireClient dom0(ours.socket_path());
+  write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
+  ASSERT_TRUE(ours.terminate());
+  ASSERT_EQ(vxs(ours.dir(), {"export", file_}).exit_code, 0);
+  const Outcome piped = vxs(ours.dir(), {"export", "-"});
+  EXPECT_EQ(piped.exit_code, 0);
+  EXPECT_EQ(piped.out, support::contents(file_));
+  EXPECT_THAT(piped.err, HasSubstr("to standard output"));
+
+  const std::string source = "XENSTORED_PATH= XENSTORED_RUNDIR=" + ours.dir() + ' ' + vxs_binary();
+  const std::string target =
+      "XENSTORED_PATH= XENSTORED_RUNDIR=" + files_.path() + ' ' + vxs_binary();
+  ASSERT_EQ(std::system((source + " export - | " + target + " import -").c_str()), 0);
+  EXPECT_THAT(vxs(files_.path(), {"export", "-"}).out, HasSubstr(std::string("a\0b\xff", 4)));
+  EXPECT_EQ(std::system((source + " export - >/dev/full; [ $? -eq 3 ]").c_str()), 0);
+}
+
+TEST_F(StreamTest, DashRefusesATerminal) {
+  for (const char* const command : {"export", "import"}) {
+    const Outcome run = run_vxs_on_terminal({command, "-"}, {{"XENSTORED_RUNDIR", files_.path()}});
+    EXPECT_EQ(run.exit_code, 2) << command;
+    EXPECT_THAT(run.out, HasSubstr("a terminal: redirect standard"));
+  }
+}
+
 TEST_F(StreamTest, ExportOfNothingIsNotFound) {
   const Outcome run = vxs(files_.path(), {"export", file_});
   EXPECT_EQ(run.exit_code, 1);
-  EXPECT_THAT(run.err, HasSubstr("there is no state in "));
+  EXPECT_THAT(run.err, HasSubstr("cannot export: no journal in "));
   EXPECT_FALSE(std::filesystem::exists(file_));
-  EXPECT_EQ(vxs(files_.path(), {"export", "--version", "3", file_}).exit_code, 2);
+  EXPECT_EQ(vxs(files_.path(), {"export", "--stream-version", "3", file_}).exit_code, 2);
 }
 
 TEST_F(StreamTest, AStateThatIsOnlyInMemoryIsNotExportedOld) {
@@ -433,7 +459,7 @@ TEST_F(StreamTest, AStateThatIsOnlyInMemoryIsNotExportedOld) {
   write(dom0, "/a", "value");
   const Outcome run = vxs(ours.dir(), {"export", file_});
   EXPECT_EQ(run.exit_code, 3);
-  EXPECT_THAT(run.err, HasSubstr("stop it first"));
+  EXPECT_THAT(run.err, HasSubstr("stop the daemon first"));
   ASSERT_TRUE(ours.terminate());
   EXPECT_EQ(vxs(ours.dir(), {"export", file_}).exit_code, 0);
 }

@@ -1,5 +1,7 @@
 #include <gmock/gmock.h>
 
+#include <csignal>
+
 #include "tests/tools/fixture.hh"
 
 namespace vxs::test {
@@ -22,6 +24,51 @@ TEST_F(TerminalTest, ColoursOnATerminal) {
   const Outcome run = on_terminal({"log"});
   EXPECT_EQ(run.exit_code, 0);
   EXPECT_THAT(run.out, HasSubstr("\x1b[33m#11      \x1b[0m"));
+}
+
+constexpr const char* kMarkingPager = "sed 's/^/paged: /'";
+
+TEST_F(TerminalTest, LongOutputGoesThroughThePager) {
+  const Outcome run = on_terminal({"log"}, {{"PAGER", kMarkingPager}});
+  EXPECT_EQ(run.exit_code, 0);
+  EXPECT_THAT(run.out, testing::StartsWith("paged: "));
+  EXPECT_THAT(run.out, HasSubstr("\x1b[33m")) << "the pager must not disable colours";
+  const Outcome preferred =
+      on_terminal({"log"}, {{"PAGER", kMarkingPager}, {"VXS_PAGER", "echo LESS=$LESS"}});
+  EXPECT_EQ(preferred.out, "LESS=FRX\r\n");
+}
+
+TEST_F(TerminalTest, PagerIsSkippedWhenDisabledOrUnsuitable) {
+  std::map<std::string, std::string> variables{{"PAGER", kMarkingPager}};
+  const std::string plain = on_terminal({"log"}).out;
+  EXPECT_EQ(on_terminal({"--no-pager", "log"}, variables).out, plain);
+  EXPECT_EQ(on_terminal({"log"}, {{"PAGER", kMarkingPager}, {"VXS_PAGER", ""}}).out, plain);
+  EXPECT_THAT(on_terminal({"path", "/"}, variables).out, Not(HasSubstr("paged")));
+  // The invalid revision makes --follow exit. Its message would go through a pager.
+  EXPECT_THAT(on_terminal({"log", "--follow", "--since", "soon"}, variables).out,
+              testing::StartsWith("vxs: "));
+  variables.merge(environment());
+  EXPECT_EQ(run_vxs({"--state-dir", dir_.path(), "log"}, variables).out, vxs({"log"}).out);
+}
+
+TEST_F(TerminalTest, MissingPagerFallsBackToTheTerminal) {
+  const std::string plain = on_terminal({"log"}).out;
+  EXPECT_EQ(on_terminal({"log"}, {{"PAGER", "no-such-pager"}}).out, plain);
+  EXPECT_THAT(on_terminal({"log"}, {{"PAGER", "no-such-pager -R"}}).out, testing::EndsWith(plain));
+}
+
+TEST_F(TerminalTest, PagerDoesNotChangeTheExitStatus) {
+  EXPECT_EQ(on_terminal({"log"}, {{"PAGER", "false"}}).exit_code, 0) << "quits without reading";
+  const Outcome failed = on_terminal({"blame", "/missing"}, {{"PAGER", kMarkingPager}});
+  EXPECT_EQ(failed.exit_code, 1);
+  EXPECT_THAT(failed.out, testing::StartsWith("paged: vxs: "));
+}
+
+TEST_F(TerminalTest, WaitsForThePagerEvenWhenInterrupted) {
+  const std::string pager = "cat >/dev/null; kill -INT $PPID; sleep 0.2; echo pager exits";
+  const Outcome run = on_terminal({"log"}, {{"PAGER", pager}});
+  EXPECT_EQ(run.exit_code, 128 + SIGINT);
+  EXPECT_EQ(run.out, "pager exits\r\n");
 }
 
 TEST_F(TerminalTest, NoColorAndColorNeverMeanNoColours) {

@@ -132,11 +132,11 @@ TEST_F(VxsVmTest, AVmWhoseUuidChangedIsOneVmAndIsFoundByEitherUuid) {
   scenario.state(store::DomainKnown{.domid = 3, .incarnation = 9, .handle = {0xa2}});
   flush();
   const auto expect_found = [&] {
-    const std::string listed = vxs({"lives", "moved"}).out;
+    const std::string listed = vxs({"vms", "moved"}).out;
     EXPECT_EQ(listed.find("moved/3"), listed.rfind("moved/3")) << listed;
     EXPECT_THAT(listed, HasSubstr("moved/3"));
     for (const std::string& uuid : {temporary, final}) {
-      EXPECT_EQ(vxs({"lives", uuid}).out, listed);
+      EXPECT_EQ(vxs({"vms", uuid}).out, listed);
       EXPECT_THAT(vxs({"why", uuid}).out, HasSubstr("moved"));
       EXPECT_THAT(seqs({"--vm", uuid, "--op", "uuid-changed"}), ElementsAre(14));
     }

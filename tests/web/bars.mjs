@@ -63,7 +63,7 @@ async function ask(command, fields = {}) {
 before(async () => {
   daemon = await startDaemon(dir);
   server = await startServer([], daemon.environment);
-  const { rows } = await ask('lives', { limit: 1 });
+  const { rows } = await ask('vms', { limit: 1 });
   newestVm = rows[0].domid;
   newest = (await ask('log', { vm: `dom${newestVm}`, limit: 1 })).rows[0].seq;
 });
@@ -79,8 +79,8 @@ const vm = (i) => `dom${3 + Math.floor(((newestVm - 3) * i) / repeats)}`;
 
 /// Whatever the page asks, as its files do.
 const questions = {
-  'the newest VMs': () => ['lives', { limit: 40 }],
-  'a VM of any time': (i) => ['lives', { vm: `vm${3 + i}`, limit: 20 }],
+  'the newest VMs': () => ['vms', { limit: 40 }],
+  'a VM of any time': (i) => ['vms', { vm: `vm${3 + i}`, limit: 20 }],
   'why a VM failed': (i) => ['why', { vm: vm(i) }],
   'how two starts differ': (i) => ['diff', { starts: 1, from: vm(i), to: vm(0) }],
   'what happened last to a VM': (i) => ['log', { vm: vm(i), limit: 15 }],

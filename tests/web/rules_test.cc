@@ -73,6 +73,8 @@ TEST(PageQuestion, StandsForACommand) {
               Optional(ElementsAre("log", "--limit=20", "--patch", "--", "/a", "/b")));
   EXPECT_THAT(words_of("at", {{"path", "/"}, {"action", "ls"}, {"moment", "-5m"}}),
               Optional(ElementsAre("at", "--", "-5m", "ls", "/")));
+  EXPECT_THAT(words_of("vms", {{"orphans", "1"}}), Optional(ElementsAre("vms", "--orphans", "--")));
+  EXPECT_THAT(words_of("pins", {}), Optional(ElementsAre("pin", "list")));
   EXPECT_THAT(words_of("status", {}), Optional(ElementsAre("status")));
   EXPECT_THAT(words_of("fleet", {}), Optional(ElementsAre("fleet", "vms")));
 }
@@ -103,7 +105,8 @@ TEST(PageListener, SocketIsItsUsersAlone) {
     struct stat file {};
     ASSERT_EQ(::stat(path.c_str(), &file), 0);
     EXPECT_EQ(file.st_mode & 0777, 0600U);
-    EXPECT_THAT(listen_at(path).error(), HasSubstr("another vxs web listens at " + path));
+    EXPECT_THAT(listen_at(path).error(),
+                HasSubstr(path + ": another 'vxs web' is using this socket"));
   }
   EXPECT_TRUE(listen_at(path)) << "nobody listens there any more";
 }
@@ -112,7 +115,7 @@ TEST(PageListener, ReplacesNothingButSockets) {
   const support::TempDir dir;
   const std::string path = dir.path() + "/file";
   std::ofstream(path) << "text";
-  EXPECT_THAT(listen_at(path).error(), HasSubstr("cannot listen at " + path));
+  EXPECT_THAT(listen_at(path).error(), HasSubstr("cannot listen on " + path));
   EXPECT_EQ(std::ifstream(path).get(), 't');
 }
 
@@ -124,7 +127,7 @@ TEST(PageListener, PortsAreOfThisMachineAlone) {
                                     "localhost:", "localhost:70000", "127.0.0.1:80x", "[::]:80"}) {
     const auto refused = listen_at(address);
     ASSERT_FALSE(refused) << address;
-    EXPECT_THAT(refused.error(), HasSubstr("nor 127.0.0.1:PORT")) << address;
+    EXPECT_THAT(refused.error(), HasSubstr("invalid listen address")) << address;
   }
 }
 

@@ -232,6 +232,6 @@ test('the page reports a recent crash with advice', async () => {
 test('without a daemon the page says what to do, and not that it is live', async () => {
   await daemon.stop();
   const other = await openPage(browser, server);
-  await other.locator('[role=alert]', { hasText: 'no daemon answers' }).waitFor();
+  await other.locator('[role=alert]', { hasText: 'cannot connect to' }).waitFor();
   assert.equal(await other.locator('.state.live').count(), 0);
 });

@@ -48,7 +48,7 @@ reader::ReadResult<reader::Repository> open_history(const Context& context) {
   const auto location = locate(context.common);
   if (!location) return tl::make_unexpected(location.error());
   if (const auto done = bring_up_to_date(location->history_dir); !done) {
-    print_error("the last changes may be missing: " + done.error());
+    print_error("warning: recent changes may be missing: " + done.error());
   }
   // A walk over 100,000 commits must not hash every object again; `vxs fsck` does.
   git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
@@ -85,10 +85,10 @@ reader::ReadResult<void> say_if_folded(const reader::Repository& repository,
   const auto head = reader::read_commit_head(repository, commit);
   if (!head) return tl::make_unexpected(head.error());
   if (head->folded && moment->seq < head->seq) {
-    fmt::print(stderr,
-               "vxs: Seq {} to {} share one commit: this is the tree after Seq {}; vxs show {} "
-               "says what it did\n",
-               head->first_seq, head->seq, head->seq, moment->seq);
+    print_error(
+        fmt::format("note: #{} to #{} are squashed into one commit, so this is the tree at #{}; "
+                    "run 'vxs show {}' to see the individual change",
+                    head->first_seq, head->seq, head->seq, moment->seq));
   }
   return {};
 }
@@ -111,7 +111,9 @@ reader::ReadResult<std::string> canonical_path(std::string_view path) {
   std::string scratch;
   const auto canonical = protocol::canonicalize_path(path, rules, scratch);
   if (!canonical) {
-    return reader::bad_request(fmt::format("\"{}\" is no Xenstore path", protocol::escaped(path)));
+    return reader::bad_request(fmt::format(
+        "invalid path '{}': expected a Xenstore path such as /local/domain/0/name or web1:name",
+        protocol::escaped(path)));
   }
   return std::string(*canonical);
 }

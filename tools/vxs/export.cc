@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <charconv>
+#include <cstring>
 
 #include "daemon/server/connection.hh"
 #include "store/migration/export_state.hh"
@@ -65,18 +66,27 @@ void print(Context& context, const ExportOptions& options, Seq seq,
     return;
   }
   for (const auto& loss : exported.losses) {
-    context.out.write(Colour::kYellow, "not carried: ");
+    context.out.write(Colour::kYellow, "not exported: ");
     context.out.write(migration::describe(loss) + "\n");
   }
   context.out.write(fmt::format(
-      "{}: version {}, Seq {}: {} nodes, {} rings with {} watches, {} domains; {} not carried\n",
-      options.file, options.version, seq, exported.nodes, exported.connections, exported.watches,
-      exported.domains, exported.losses.size()));
+      "Exported {}, {}, {} and {} at #{} to {} (stream version {}); {} not exported\n",
+      quantity(exported.nodes, "node"), quantity(exported.connections, "ring"),
+      quantity(exported.watches, "watch", "watches"), quantity(exported.domains, "domain"), seq,
+      options.file == "-" ? "standard output" : options.file, options.version,
+      quantity(exported.losses.size(), "item")));
 }
 
 }  // namespace
 
 int run(Context& context, const ExportOptions& options) {
+  const bool to_stdout = options.file == "-";
+  if (to_stdout && context.out.is_terminal()) {
+    return report(
+        context,
+        {reader::ReadError::Kind::kUsage,
+         "cannot write a binary stream to a terminal: redirect standard output or name a file"});
+  }
   const auto location = locate(context.common);
   if (!location) return report(context, location.error());
   std::string directory = options.journal_dir;
@@ -90,15 +100,17 @@ int run(Context& context, const ExportOptions& options) {
   const auto loaded = load_state(directory, state);
   if (!loaded) return report(context, loaded.error());
   if (loaded->last_seq < running) {
-    return report(context,
-                  {reader::ReadError::Kind::kUnreadable,
-                   fmt::format("the running daemon is at Seq {}, and what {} has ends at {} "
-                               "(--durability memory?): stop it first, it writes its state then",
-                               running, directory, loaded->last_seq)});
+    return report(
+        context,
+        {reader::ReadError::Kind::kUnreadable,
+         fmt::format(
+             "cannot export: the running daemon is at #{}, but the journal in {} ends at #{} "
+             "(--durability memory?); stop the daemon first, so that it saves its state",
+             running, directory, loaded->last_seq)});
   }
   if (loaded->fresh) {
     return report(context, {reader::ReadError::Kind::kNotFound,
-                            fmt::format("there is no state in {}", directory)});
+                            fmt::format("cannot export: no journal in {}", directory)});
   }
   migration::ExportOptions wanted;
   wanted.version =
@@ -108,6 +120,19 @@ int run(Context& context, const ExportOptions& options) {
   const auto exported = migration::export_state(state.tree(), loaded->system,
                                                 migration::rings_of(loaded->system), wanted);
   if (!exported) return report(context, {reader::ReadError::Kind::kUnreadable, exported.error()});
+  if (to_stdout) {
+    context.out.write_raw(exported->stream);
+    context.out.flush();
+    if (!context.out.open()) {
+      return report(context, {reader::ReadError::Kind::kUnreadable,
+                              fmt::format("cannot write to standard output: {}",
+                                          std::strerror(context.out.error()))});
+    }
+    Output errors(context.common.colour, STDERR_FILENO);
+    Context on_stderr{context.common, errors};
+    print(on_stderr, options, loaded->last_seq, *exported);
+    return kExitOk;
+  }
   if (const auto written = write_stream(options.file, exported->stream); !written) {
     return report(context, written.error());
   }

@@ -28,7 +28,7 @@ class Findings {
       context_.out.write(Colour::kRed, part);
       context_.out.write(": " + finding.what + "\n");
       if (!finding.advice.empty()) {
-        context_.out.write(Colour::kDim, "    what to do: ");
+        context_.out.write(Colour::kDim, "    hint: ");
         context_.out.write(finding.advice + "\n");
       }
     }
@@ -49,9 +49,10 @@ class Findings {
                                     {"values", counts.blobs}}));
     } else {
       if (findings_ > kMaxPrinted) note(fmt::format("... and {} more", findings_ - kMaxPrinted));
-      note(fmt::format("history: {} commits, {} failed transactions, {} trees, {} values: {}",
-                       counts.commits, counts.failed, counts.trees, counts.blobs,
-                       findings_ == 0 ? "no findings" : fmt::format("{} findings", findings_)));
+      note(fmt::format("history: {}, {}, {}, {}: {} found", quantity(counts.commits, "commit"),
+                       quantity(counts.failed, "failed transaction"),
+                       quantity(counts.trees, "tree"), quantity(counts.blobs, "value"),
+                       findings_ == 0 ? "no problems" : quantity(findings_, "problem")));
     }
     return findings_ == 0 ? kExitOk : kExitFinding;
   }
@@ -80,16 +81,16 @@ reader::ReadResult<bool> check_journal(const std::string& directory, const Locat
     return true;
   }
   if (loaded->fresh) {
-    findings.note(
-        fmt::format("journal: there is none in {} (--journal-dir names another)", directory));
+    findings.note(fmt::format(
+        "journal: not found in {} (use --journal-dir to check another directory)", directory));
     return false;
   }
   for (const std::string& note : loaded->notes) findings.note("journal: " + note);
-  findings.note(fmt::format(
-      "journal: a start finds {} nodes and {} domains at Seq {} (checkpoint {}, {} records after "
-      "it), in {}",
-      state.tree().node_count(), loaded->system.domains.size(), loaded->last_seq,
-      loaded->checkpoint_seq, loaded->records_replayed, directory));
+  findings.note(fmt::format("journal: {} and {} at #{} (checkpoint at #{} plus {}) in {}",
+                            quantity(state.tree().node_count(), "node"),
+                            quantity(loaded->system.domains.size(), "domain"), loaded->last_seq,
+                            loaded->checkpoint_seq, quantity(loaded->records_replayed, "record"),
+                            directory));
   return true;
 }
 
@@ -111,7 +112,7 @@ int run(Context& context, const FsckOptions& options) {
   reader::CheckCounts counts;
   std::error_code error;
   if (has_journal && !std::filesystem::exists(location->history_dir, error) && !error) {
-    findings.note("history: there is no repository at " + location->history_dir);
+    findings.note("history: no repository at " + location->history_dir);
     return findings.finish(counts);
   }
   const auto repository = reader::Repository::open(location->history_dir);
@@ -119,8 +120,10 @@ int run(Context& context, const FsckOptions& options) {
   counts = reader::check_history(
       *repository, [&](const reader::Finding& finding) { findings.add("history", finding); });
   if (!has_journal && counts.commits == 0) {
-    findings.add("history", {"refs/heads/main names no commit: of a copy the refs may be missing",
-                             "copy the whole repository, or use git clone"});
+    findings.add(
+        "history",
+        {"refs/heads/main does not point to a commit; if this is a copy, its refs may be missing",
+         "copy the whole repository, or use git clone"});
   }
   return findings.finish(counts);
 }

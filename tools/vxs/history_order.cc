@@ -24,8 +24,8 @@ tl::expected<std::string, std::string> ask(const Location& location,
   for (const std::string& word : words) arguments.append(word).push_back('\0');
   auto answer = ask_daemon_text(location.socket, "vxs-history", arguments);
   if (answer || is_permission_error(answer.error())) return answer;
-  return tl::make_unexpected(answer.error() +
-                             "; only a running vxenstored writes the history: start it first");
+  return tl::make_unexpected(
+      answer.error() + "; start vxenstored first, because only the daemon can modify the history");
 }
 
 }  // namespace
@@ -51,14 +51,14 @@ tl::expected<void, std::string> order_of_daemon(
     }
     if (answer == "unknown") {
       return tl::make_unexpected(
-          std::string("the daemon was started again meanwhile. It goes on with the removal of "
-                      "values by itself; the same command waits for its end"));
+          std::string("the daemon restarted before the command finished; a redaction resumes "
+                      "automatically. Repeat the command to wait for completion"));
     }
     if (Clock::now() - heard > kPatienceWithHistory) {
-      return tl::make_unexpected(
-          fmt::format("the history did not take it within {} s: see vxs status, and the daemon's "
-                      "log; it is carried out as soon as the history is written",
-                      kPatienceWithHistory.count()));
+      return tl::make_unexpected(fmt::format(
+          "timed out after {} s waiting for the history writer; the command stays queued and runs "
+          "when the history resumes. See 'vxs status' and the daemon's log",
+          kPatienceWithHistory.count()));
     }
     std::this_thread::sleep_for(kBetweenLooks);
   }

@@ -1,7 +1,11 @@
 // vxs import
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
 #include <ctime>
 #include <filesystem>
 #include <optional>
@@ -39,9 +43,10 @@ reader::ReadResult<void> check_fresh(const std::string& journal, const std::stri
   for (const std::string& directory : {journal, history}) {
     if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
     if (!holds_anything(directory)) continue;
-    return reader::not_found(fmt::format(
-        "{} holds a state already: stop the daemon and move it away, or name another place",
-        directory));
+    return reader::not_found(
+        fmt::format("cannot import: {} is not empty; stop the daemon and move the directory away, "
+                    "or use --journal-dir and --state-dir to import elsewhere",
+                    directory));
   }
   return {};
 }
@@ -57,13 +62,40 @@ reader::ReadResult<std::optional<process::FileLock>> keep_daemons_away(
   return std::optional(*std::move(lock));
 }
 
+/// Reads a whole file, or standard input if `path` is "-".
+reader::ReadResult<std::string> read_import_input(const std::string& path) {
+  if (path != "-") {
+    auto bytes = store::make_posix_env()->read_file(path);
+    if (!bytes) return reader::unreadable(bytes.error().what);
+    return *std::move(bytes);
+  }
+  if (::isatty(STDIN_FILENO) == 1) {
+    return reader::bad_request(
+        "cannot read a binary stream from a terminal: redirect standard input or name a file");
+  }
+  std::string bytes;
+  std::array<char, 64 << 10> chunk;
+  for (;;) {
+    const ssize_t count = ::read(STDIN_FILENO, chunk.data(), chunk.size());
+    if (count == 0) return bytes;
+    if (count > 0) {
+      bytes.append(chunk.data(), static_cast<std::size_t>(count));
+    } else if (errno != EINTR) {
+      return reader::unreadable(
+          fmt::format("cannot read standard input: {}", std::strerror(errno)));
+    }
+  }
+}
+
 reader::ReadResult<migration::Imported> read_stream(const std::string& path, StateTree& state,
                                                     const migration::ImportOptions& options) {
-  const auto env = store::make_posix_env();
-  const auto bytes = env->read_file(path);
-  if (!bytes) return reader::unreadable(bytes.error().what);
+  const auto bytes = read_import_input(path);
+  if (!bytes) return tl::make_unexpected(bytes.error());
   auto imported = migration::import_state(*bytes, options, state.perms(), state.tree());
-  if (!imported) return reader::unreadable(path + ": " + imported.error().message);
+  if (!imported) {
+    return reader::unreadable(fmt::format(
+        "cannot import {}: {}", path == "-" ? "standard input" : path, imported.error().message));
+  }
   migration::settle_offline(state.tree(), options, *imported);
   return std::move(*imported);
 }
@@ -104,10 +136,10 @@ void print(Context& context, const std::string& directory, const migration::Impo
     context.out.write(Colour::kYellow, "note: ");
     context.out.write(note + "\n");
   }
-  context.out.write(
-      fmt::format("{}: from version {}: {} nodes, {} rings with {} watches, {} domains\n",
-                  directory, version, imported.nodes, imported.connections.size(), imported.watches,
-                  imported.system.domains.size()));
+  context.out.write(fmt::format(
+      "Imported {}, {}, {} and {} into {} (stream version {})\n", quantity(imported.nodes, "node"),
+      quantity(imported.connections.size(), "ring"), quantity(imported.watches, "watch", "watches"),
+      quantity(imported.system.domains.size(), "domain"), directory, version));
 }
 
 }  // namespace

@@ -22,7 +22,8 @@ reader::ReadResult<LivePath> parse_live_path(std::string_view text) {
   }
   const std::string vm(text.substr(0, colon));
   if (vm.empty() || vm.find_first_of("@#") != std::string::npos) {
-    return reader::bad_request("\"" + vm + "\" is no VM that is there: give its name or domid");
+    return reader::bad_request("invalid VM '" + vm +
+                               "': expected the name, UUID or domid of a running VM");
   }
   constexpr std::string_view kAnyHome = "/local/domain/0";
   const std::string_view rest = text.substr(colon + 1);

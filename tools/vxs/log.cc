@@ -194,7 +194,7 @@ reader::ReadResult<void> begin_with_pin(const reader::Repository& repository,
   constexpr std::int64_t kBeforePinUs = 600'000'000;
   if (pin.empty()) return {};
   const auto commit = repository.ref(store::pin_ref(pin));
-  if (!commit) return reader::not_found("there is no pin " + pin + ": vxs pins lists them");
+  if (!commit) return reader::not_found("there is no pin " + pin + ": vxs pin list lists them");
   const auto moment = reader::read_commit(repository, *commit);
   if (!moment) return tl::make_unexpected(moment.error());
   filter.since_us = std::max(filter.since_us.value_or(0), moment->time_us - kBeforePinUs);

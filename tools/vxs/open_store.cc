@@ -40,8 +40,7 @@ class SocketInEnvironment {
 bool is_denial(int error) { return error == EACCES || error == EPERM; }
 
 std::string connect_error(const std::string& socket, int error) {
-  return fmt::format("{} {}: {}", is_denial(error) ? "cannot connect to" : "no daemon answers at",
-                     socket, std::strerror(error));
+  return fmt::format("cannot connect to {}: {}", socket, std::strerror(error));
 }
 
 /// The errno of connecting to `socket`, or 0 on success.

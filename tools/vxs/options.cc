@@ -6,31 +6,38 @@
 
 #include "daemon/host/version.hh"
 #include "tools/vxs/exit_code.hh"
+#include "tools/vxs/help.hh"
 
 namespace vxs::tools {
 namespace {
 
-constexpr const char* kMoments =
-    "A MOMENT is a Seq (1234), a commit id, an age (-5m, -2h30m), a time\n"
-    "(2026-11-22T07:24:05, 07:24, @1700000000), a pin's name or now.\n"
-    "A VM is a name (web1, web1/7), a UUID, a domid (7, dom7), or one of its lives\n"
-    "(dom7#161, web1@07:24).\n"
-    "A PATH may be in a VM's home: web1:device/vif/0/state.\n"
-    "Exit status: 0 ok, 1 not found or a finding, 2 usage, 3 unreadable.";
+/// Expands "8080", ":8080" and "localhost:8080" to "127.0.0.1:8080".
+std::string with_loopback_host(std::string address) {
+  const std::size_t port = address.rfind(':') + 1;  // 0 without a colon
+  const std::string host = address.substr(0, port);
+  const bool has_port =
+      port < address.size() && address.find_first_not_of("0123456789", port) == std::string::npos;
+  if (has_port && (host.empty() || host == ":" || host == "localhost:")) {
+    address.replace(0, port, "127.0.0.1:");
+  }
+  return address;
+}
 
 void add_common(CLI::App& app, CommonOptions& common, std::string& colour) {
   app.add_option("--state-dir", common.state_dir,
-                 "State directory (default: as the daemon finds it)")
+                 "Use this state directory (default: from the configuration)")
       ->type_name("DIR");
-  app.add_option("--config", common.config, "The daemon's configuration file")->type_name("FILE");
+  app.add_option("--config", common.config, "Read this vxenstored configuration file")
+      ->type_name("FILE");
   app.add_option("--repository", common.repository,
-                 "The history repository itself, for instance a clone (default: "
+                 "Read this history repository, such as a clone (default: "
                  "<state-dir>/history.git)")
       ->type_name("DIR");
-  app.add_option("--color", colour, "Colours: auto, always or never (default: auto)")
+  app.add_option("--color", colour, "Use colour: auto (default), always or never")
       ->type_name("WHEN")
       ->check(CLI::IsMember({"auto", "always", "never"}));
   app.add_flag("--json", common.json, "Print one JSON object per line");
+  app.add_flag("--no-pager", common.no_pager, "Do not use a pager ($VXS_PAGER, $PAGER or less)");
 }
 
 /// Options live here while CLI11 parses; only those of the subcommand that was given are returned.
@@ -61,6 +68,7 @@ struct Parsed {
   WatchesOptions watches;
   ReportOptions report;
   WebOptions web;
+  std::vector<std::string> help_topic;
 };
 
 void add_log(CLI::App& app, Parsed& parsed) {
@@ -121,161 +129,400 @@ void add_moment_commands(CLI::App& app, Parsed& parsed) {
 }
 
 void add_other_commands(CLI::App& app, Parsed& parsed) {
-  CLI::App* conflicts =
-      app.add_subcommand("conflicts", "Transactions that failed, and who made them fail");
-  conflicts->add_option("--since", parsed.conflicts.since, "Only what happened after this moment")
-      ->type_name("MOMENT");
+  CLI::App* conflicts = app.add_subcommand(
+      "conflicts",
+      "List failed transactions and the changes they conflicted with\n\n"
+      "Lists transactions that failed with EAGAIN, newest first. The history retains the last "
+      "1,000, and at most 50 per domain.");
+  conflicts->add_option("--since", parsed.conflicts.since, "Show conflicts after this revision")
+      ->type_name("REV");
   conflicts
       ->add_option("--domain", parsed.conflicts.domain,
-                   "Only conflicts this domain suffered or caused")
+                   "Show only conflicts that this domain lost or caused")
       ->type_name("VM");
+  conflicts->footer(
+      "Examples:\n"
+      "  vxs conflicts --since 1h\n"
+      "  vxs conflicts --domain web1");
 
-  CLI::App* path = app.add_subcommand("path", "Where a node is in the Git repository");
-  path->add_option("XENSTORE-PATH", parsed.path.path, "Xenstore path")->required();
-  path->add_option("--at", parsed.path.moment, "At this moment (default: now)")
-      ->type_name("MOMENT");
+  CLI::App* path = app.add_subcommand(
+      "path",
+      "Print a node's location in the Git repository\n\n"
+      "A node with children is a directory, and its value is in the file .value. If the node does "
+      "not exist, prints the location that it would have and exits with status 1.");
+  path->add_option("PATH", parsed.path.path, "Node to locate")->required();
+  path->add_option("--at", parsed.path.moment, "Use this revision (default: HEAD)")
+      ->type_name("REV");
+  path->footer(
+      "Examples:\n"
+      "  vxs path web1:name\n"
+      "  git show main:$(vxs path /tool/example)");
 
-  CLI::App* status =
-      app.add_subcommand("status", "What is wrong and what to do, and how things are");
-  status->add_flag("--all", parsed.status.all, "Everything that the daemon says of itself");
+  CLI::App* status = app.add_subcommand(
+      "status",
+      "Show the daemon's health and current problems\n\n"
+      "Lists problems with advice, most severe first, then summarises the store, clients, journal "
+      "and history. Exits with status 1 if a problem is critical.");
+  status->add_flag("--all", parsed.status.all, "Show every problem and every status field");
+  status->footer(
+      "Examples:\n"
+      "  vxs status\n"
+      "  vxs status --all --json");
 
-  CLI::App* metrics = app.add_subcommand("metrics", "How things are, for Prometheus");
+  CLI::App* metrics = app.add_subcommand(
+      "metrics",
+      "Export Prometheus metrics\n\n"
+      "Prints the metrics once, writes them to a file for node_exporter's textfile collector, or "
+      "serves them over HTTP at /metrics.");
   CLI::Option* const output =
-      metrics->add_option("--output", parsed.metrics.output, "Replace this file (default: print)")
+      metrics->add_option("--output", parsed.metrics.output, "Replace this file atomically")
           ->type_name("FILE");
-  metrics->add_option("--listen", parsed.metrics.listen, "Serve http://ADDRESS:PORT/metrics")
-      ->type_name("ADDRESS:PORT")
+  metrics
+      ->add_option("--listen", parsed.metrics.listen,
+                   "Serve HTTP on [HOST:]PORT (default host: 127.0.0.1)")
+      ->type_name("ADDRESS")
+      ->transform(with_loopback_host)
       ->excludes(output);
+  metrics->footer(
+      "Examples:\n"
+      "  vxs metrics --listen 9817\n"
+      "  vxs metrics --output /var/lib/prometheus/node-exporter/vxenstored.prom");
 
-  CLI::App* quota =
-      app.add_subcommand("quota", "What domains use, their limits, and which one stopped whom");
-  quota->add_option("VM", parsed.quota.domain, "Only this domain");
+  CLI::App* quota = app.add_subcommand(
+      "quota",
+      "Show each domain's resource usage and quotas\n\n"
+      "For each resource, shows the current usage, the limit, the peak usage and how often the "
+      "quota was exceeded since the daemon started.");
+  quota->add_option("VM", parsed.quota.domain, "Domain to show (default: all)");
+  quota->footer(
+      "Examples:\n"
+      "  vxs quota\n"
+      "  vxs quota web1");
 
-  app.add_subcommand("retention", "How far back history reaches, at this host's rate");
+  app.add_subcommand("retention",
+                     "Show how far back the history reaches\n\n"
+                     "Shows the age, size and daily growth of the full history and of its rollups, "
+                     "and estimates the retention period at the configured size limit. The "
+                     "estimate needs one hour of history.")
+      ->footer(
+          "Examples:\n"
+          "  vxs retention");
 
-  CLI::App* fsck = app.add_subcommand("fsck", "Check journal and history");
+  CLI::App* fsck = app.add_subcommand(
+      "fsck",
+      "Check the integrity of the journal and the history\n\n"
+      "Reads the journal as the daemon does at start-up and verifies every reachable object in the "
+      "history. Changes nothing. Exits with status 1 if it finds a problem.");
   fsck->add_option("--journal-dir", parsed.fsck.journal_dir,
-                   "The journal directory (default: as the daemon finds it)")
+                   "Check this journal (default: the daemon's)")
       ->type_name("DIR");
+  fsck->footer(
+      "Examples:\n"
+      "  vxs fsck\n"
+      "  vxs fsck --repository /backup/history.git");
 }
 
 void add_why(CLI::App& app, Parsed& parsed) {
-  CLI::App* why = app.add_subcommand("why", "Why a VM did not start, or has no network");
-  why->add_option("VM", parsed.why.vm, "A name or a domid; VM@MOMENT: who it was then")->required();
-  why->add_option("DEVICE", parsed.why.device, "Only this device, with all steps: \"vif 0\", vbd")
+  CLI::App* why = app.add_subcommand(
+      "why",
+      "Explain why a VM or one of its devices failed to start\n\n"
+      "Reports the earliest failure and the steps that led to it. Exits with status 0 if all "
+      "required devices connected, and 1 otherwise.");
+  why->add_option("VM", parsed.why.vm, "VM to diagnose; VM@REV selects an earlier instance")
+      ->required();
+  why->add_option("DEVICE", parsed.why.device,
+                  "Show every step for one device (vif0, vif8.0, xvda) or device type (vbd)")
       ->expected(0, 2);
+  why->footer(
+      "Examples:\n"
+      "  vxs why web1\n"
+      "  vxs why web1 vif0\n"
+      "  vxs why web1@07:24");
+}
+
+void add_pin(CLI::App& app, Parsed& parsed) {
+  CLI::App* pin = app.add_subcommand(
+      "pin",
+      "Name revisions and protect them from expiry\n\n"
+      "A pin preserves a revision and every change in the ten minutes before it. Its name is valid "
+      "wherever a revision is expected. The last three crashes of each VM are pinned "
+      "automatically. Without a command, lists the pins.");
+  pin->require_subcommand(0, 1);
+  pin->footer(
+      "Examples:\n"
+      "  vxs pin add before-upgrade\n"
+      "  vxs diff before-upgrade HEAD\n"
+      "  vxs pin rm before-upgrade");
+
+  CLI::App* add = pin->add_subcommand(
+      "add",
+      "Pin a revision\n\n"
+      "Pins share 5% of the history's size limit; if they need more, each pin preserves only its "
+      "newest changes. Requires a running daemon.");
+  add->add_option("NAME", parsed.pin.name,
+                  "Name of the pin: a letter, followed by letters, digits, '-', '_' or '.'")
+      ->required();
+  add->add_option("REV", parsed.pin.moment, "Revision to pin (default: HEAD)");
+  add->footer(
+      "Examples:\n"
+      "  vxs pin add before-upgrade\n"
+      "  vxs pin add outage 07:24");
+
+  pin->add_subcommand("list", "List pins, newest first")
+      ->footer(
+          "Examples:\n"
+          "  vxs pin list");
+
+  CLI::App* rm = pin->add_subcommand("rm", "Remove a pin\n\nRequires a running daemon.");
+  rm->add_option("NAME", parsed.pin.name, "Pin to remove")->required();
+  rm->callback([&parsed] { parsed.pin.remove = true; });
+  rm->footer(
+      "Examples:\n"
+      "  vxs pin rm before-upgrade");
 }
 
 /// Of what only the daemon may do to the history.
 void add_orders(CLI::App& app, Parsed& parsed) {
-  CLI::App* pin = app.add_subcommand("pin", "Keep a moment, and the ten minutes before it");
-  pin->add_option("NAME", parsed.pin.name, "What to call it")->required();
-  pin->add_option("MOMENT", parsed.pin.moment, "Which moment (default: now)");
-  pin->add_flag("--remove", parsed.pin.remove, "Keep it no longer");
-  app.add_subcommand("pins", "The moments that are kept; each crash of a VM is one");
+  add_pin(app, parsed);
 
-  CLI::App* redact = app.add_subcommand("redact", "Remove the values of a path from the history");
-  redact->add_option(
-      "PATH|GLOB", parsed.redact.path,
-      "Xenstore path, or a pattern of paths (default: known secrets and credentials)");
+  CLI::App* redact = app.add_subcommand(
+      "redact",
+      "Remove secret values from the history\n\n"
+      "Rewrites every commit without the matching values, and redacts them in new commits too. "
+      "Node names and permissions remain. Requires a running daemon and enough free space for a "
+      "second copy of the history. This cannot be undone.");
+  redact->add_option("PATH|GLOB", parsed.redact.path,
+                     "Path or pattern to redact (default: known secrets and credentials)");
   redact
       ->add_flag("--history", parsed.redact.history,
-                 "Write all commits anew without them: commits get new ids")
+                 "Confirm the rewrite, which changes all commit IDs")
       ->required();
+  redact->footer(
+      "Examples:\n"
+      "  vxs redact --history\n"
+      "  vxs redact --history '/local/domain/*/data/password'");
 }
 
 void add_lives(CLI::App& app, Parsed& parsed) {
-  CLI::App* lives = app.add_subcommand("lives", "VMs that are there or were, newest first");
-  lives->add_option("VM", parsed.lives.vm, "Only those with this name or domid");
-  lives->add_option("--since", parsed.lives.since, "Only those that were there after this moment")
-      ->type_name("MOMENT");
-  lives->add_option("-n,--limit", parsed.lives.limit, "Stop after so many")->type_name("COUNT");
-  lives->add_flag("--left", parsed.lives.left,
-                  "Only those that left nodes behind, with these nodes");
+  CLI::App* lives = app.add_subcommand(
+      "vms",
+      "List current and past VMs\n\n"
+      "Prints one line per domain instance, newest first, with its start time, duration, devices "
+      "and state.");
+  lives->add_option("VM", parsed.lives.vm, "List only the instances of this VM");
+  lives->add_option("--since", parsed.lives.since, "List only VMs that existed after this revision")
+      ->type_name("REV");
+  lives->add_option("-n,--limit", parsed.lives.limit, "List at most COUNT VMs")->type_name("COUNT");
+  lives->add_flag("--orphans", parsed.lives.left,
+                  "List only destroyed VMs with orphaned nodes, and those nodes");
+  lives->footer(
+      "Examples:\n"
+      "  vxs vms --since today\n"
+      "  vxs vms web1\n"
+      "  vxs vms --orphans");
 }
 
 void add_top(CLI::App& app, Parsed& parsed) {
-  CLI::App* top = app.add_subcommand("top", "Who writes most, or what is written most");
-  top->add_option("--by", parsed.top.by, "Count by who or by path (default: who)")
-      ->type_name("WHAT")
-      ->check(CLI::IsMember({"who", "path"}));
+  CLI::App* top = app.add_subcommand(
+      "top",
+      "Rank clients or paths by number of changes\n\n"
+      "Shows the number of changes and the peak rate for each client (a VM or process) or each "
+      "path.");
+  top->add_option("--by", parsed.top.by, "Group by client (default) or path")
+      ->type_name("KEY")
+      ->check(CLI::IsMember({"client", "path"}));
   top->add_option("--since", parsed.top.since,
-                  "Only what happened after this moment (default: the last 10,000 commits)")
-      ->type_name("MOMENT");
-  top->add_option("--until", parsed.top.until, "Only what happened up to this moment")
-      ->type_name("MOMENT");
-  top->add_option("-n,--limit", parsed.top.limit, "Print so many (default: 20; 0: all)")
+                  "Count changes after this revision (default: the last 10,000 commits)")
+      ->type_name("REV");
+  top->add_option("--until", parsed.top.until, "Count changes up to this revision")
+      ->type_name("REV");
+  top->add_option("-n,--limit", parsed.top.limit, "Show at most COUNT rows (default: 20; 0: all)")
       ->type_name("COUNT");
+  top->footer(
+      "Examples:\n"
+      "  vxs top --since 1h\n"
+      "  vxs top --by path -n 5");
 }
 
 void add_live_commands(CLI::App& app, Parsed& parsed) {
-  CLI::App* restore =
-      app.add_subcommand("restore", "Bring back nodes as they were, with their permissions");
-  restore->add_option("PATH", parsed.restore.path, "At and below this Xenstore path")->required();
-  restore->add_option("--at", parsed.restore.moment, "As it was at this moment")
-      ->type_name("MOMENT")
+  CLI::App* restore = app.add_subcommand(
+      "restore",
+      "Restore nodes and their permissions from the history\n\n"
+      "Restores PATH and its descendants in one transaction. Nodes created after the revision are "
+      "kept. Without --apply, only prints the changes.\n\n"
+      "Undoes the changes of the first client that wrote to PATH after the revision. Refuses to "
+      "restore nodes that another client has changed since, that a driver uses, that belonged to a "
+      "destroyed domain, or whose value is not in the history. If any node is refused, changes "
+      "nothing and exits with status 1.");
+  restore->add_option("PATH", parsed.restore.path, "Subtree to restore")->required();
+  restore->add_option("--at", parsed.restore.moment, "Restore from this revision")
+      ->type_name("REV")
       ->required();
-  restore->add_flag("--apply", parsed.restore.apply, "Do it; else only print what would be done");
-  restore->add_flag("--force", parsed.restore.force, "Do what is refused, too");
+  CLI::Option* const apply =
+      restore->add_flag("--apply", parsed.restore.apply, "Write the changes to the store");
+  restore->add_flag("--dry-run")->description("Only print the changes (default)")->excludes(apply);
+  restore->add_flag("--force", parsed.restore.force,
+                    "Restore refused nodes too, and accept another host's history");
+  restore->footer(
+      "Examples:\n"
+      "  vxs restore /tool/backup --at 5m\n"
+      "  vxs restore /tool/backup --at 1234 --apply");
 
-  CLI::App* wait = app.add_subcommand("wait", "Wait until a node has a value");
+  CLI::App* wait = app.add_subcommand(
+      "wait",
+      "Wait until a node exists, is removed or has a value\n\n"
+      "Watches the node and prints it when the condition is true. The path may belong to a VM that "
+      "does not exist yet. Exits with status 1 on timeout.");
   wait->add_option("CONDITION", parsed.wait.condition,
-                   "'PATH = VALUE', 'PATH != VALUE', PATH (it is there) or '!PATH' (it is not)")
+                   "'PATH = VALUE', 'PATH != VALUE', PATH (exists) or '!PATH' (does not exist)")
       ->required();
-  wait->add_option("--timeout", parsed.wait.timeout, "Give up after so long: 10s, 2m30s")
-      ->type_name("TIME");
+  wait->add_option("--timeout", parsed.wait.timeout,
+                   "Fail after this long, such as 10s or 2m30s (default: no timeout)")
+      ->type_name("DURATION");
+  wait->footer(
+      "Examples:\n"
+      "  vxs wait 'web1:device/vif/0/state = 4' --timeout 10s\n"
+      "  vxs wait '!/local/domain/7'");
 
-  CLI::App* watches =
-      app.add_subcommand("watches", "Who watches a node, and whether they read their events");
-  watches->add_option("PATH", parsed.watches.path, "Xenstore path")->required();
+  CLI::App* watches = app.add_subcommand(
+      "watches",
+      "List the clients that watch a node\n\n"
+      "Shows how many watch events were delivered, merged, coalesced or dropped on each connection "
+      "since the daemon started, and how many are unread.");
+  watches->add_option("PATH", parsed.watches.path, "Watched node")->required();
+  watches->footer(
+      "Examples:\n"
+      "  vxs watches web1:device/vif/0/state\n"
+      "  vxs watches @releaseDomain");
 
-  CLI::App* report =
-      app.add_subcommand("report", "All that a bug report needs, with most values left out");
-  report->add_option("VM", parsed.report.vm, "Also why this VM did not start");
+  CLI::App* report = app.add_subcommand(
+      "report",
+      "Collect diagnostics for a bug report\n\n"
+      "Prints host details, status, quotas, recent VMs, recent changes and the daemon's log. Most "
+      "values are hidden, but VM names, paths and command names are included. Review the report "
+      "before you share it.");
+  report->add_option("VM", parsed.report.vm, "Include the output of 'vxs why' for this VM");
   report
       ->add_option("--since", parsed.report.since,
-                   "All changes after this moment (default: the last 500 commits)")
-      ->type_name("MOMENT");
+                   "Include all changes after this revision (default: the last 500 commits)")
+      ->type_name("REV");
   report->add_flag("--values", parsed.report.values,
                    "Print all values; credentials and known secrets stay masked");
+  report->footer(
+      "Examples:\n"
+      "  vxs report web1 > report.txt\n"
+      "  vxs report --since 1h --values > report.txt");
 
-  CLI::App* web = app.add_subcommand("web", "All this as a page for your browser");
+  CLI::App* web = app.add_subcommand(
+      "web",
+      "Serve the web UI\n\n"
+      "Serves a read-only web UI until interrupted, and prints its URL and an SSH command for "
+      "remote access. The URL contains a new access token each time. Anyone with the token can "
+      "read all of Xenstore, including secrets.");
   web->add_option("--listen", parsed.web.listen,
-                  "127.0.0.1:PORT, or the path of a socket (default: one in the run directory)")
-      ->type_name("ADDRESS");
+                  "Listen on this port of 127.0.0.1 (0: any free port) or on this Unix socket "
+                  "(default: web.socket in the run directory)")
+      ->type_name("PORT|SOCKET")
+      ->transform(with_loopback_host);
+  web->footer(
+      "Examples:\n"
+      "  vxs web\n"
+      "  vxs web --listen 8080");
 }
 
 void add_stream_commands(CLI::App& app, Parsed& parsed) {
-  CLI::App* out = app.add_subcommand("export", "Write the state as a stream for another daemon");
-  out->add_option("FILE", parsed.export_.file, "Where to; replaced when all is written")
+  CLI::App* out = app.add_subcommand(
+      "export",
+      "Write the store to a Xenstore migration stream\n\n"
+      "Reads nodes, domains, guest watches and quotas from the journal, and reports anything that "
+      "the stream cannot represent. The daemon may be running, unless it uses --durability "
+      "memory.");
+  out->add_option("FILE", parsed.export_.file,
+                  "File to replace atomically, or - for standard output")
       ->required();
-  out->add_option("--version", parsed.export_.version,
-                  "1 for xenstored up to 4.21, 2 for newer ones (default: 2)")
+  out->add_option("--stream-version", parsed.export_.version,
+                  "Write version 1 (for C xenstored) or 2 (default; for 'vxs import'). C xenstored "
+                  "4.22 also reads version 2, unless a watch has a depth")
       ->type_name("VERSION")
       ->check(CLI::IsMember({1, 2}));
-  CLI::App* in = app.add_subcommand("import", "Begin a fresh state with that of such a stream");
-  in->add_option("FILE", parsed.import_.file, "The stream")->required();
-  for (auto* const command : {out, in}) {
-    command
-        ->add_option("--journal-dir",
-                     command == out ? parsed.export_.journal_dir : parsed.import_.journal_dir,
-                     "The journal directory (default: as the daemon finds it)")
-        ->type_name("DIR");
-  }
+  out->add_option("--journal-dir", parsed.export_.journal_dir,
+                  "Read this journal (default: the daemon's)")
+      ->type_name("DIR");
+  out->footer(
+      "Examples:\n"
+      "  vxs export --stream-version 1 state.dump\n"
+      "  vxs export - | gzip > state.dump.gz");
+
+  CLI::App* in = app.add_subcommand(
+      "import",
+      "Create a new store from a migration stream\n\n"
+      "Reads a version 1 or 2 stream, or an oxenstored database, and writes a journal that "
+      "vxenstored loads at its next start. Fails if a journal or history already exists. Import on "
+      "the host that wrote the stream, without rebooting in between.");
+  in->add_option("FILE", parsed.import_.file, "File to read, or - for standard input")->required();
+  in->add_option("--journal-dir", parsed.import_.journal_dir,
+                 "Create the journal here (default: from the configuration)")
+      ->type_name("DIR");
+  in->footer(
+      "Examples:\n"
+      "  vxs import state.dump\n"
+      "  zcat state.dump.gz | vxs import -");
 }
 
 /// All that follows is for vxenstored-replicate.
-void add_fleet(CLI::App& app) {
-  app.add_subcommand("fleet", "The stores of all hosts, as far as they are copied to etcd")
-      ->prefix_command()
-      ->fallthrough(false)
+void add_fleet(CLI::App& app, Parsed& parsed) {
+  CLI::App* fleet = app.add_subcommand(
+      "fleet",
+      "Inspect the hosts and stores that are replicated to etcd\n\n"
+      "Without a command, lists the stores. Run 'vxs fleet COMMAND --help' or see "
+      "vxenstored-replicate(8) for the options.");
+  fleet->prefix_command()->fallthrough(false);
+  // Without fallthrough, the global options must be declared again.
+  fleet->option_defaults()->group("");
+  add_common(*fleet, parsed.options.common, parsed.colour);
+  fleet->footer(
+      "Commands:\n"
+      "  vms [PATTERN]        List VMs and their hosts\n"
+      "  watch                Print VM changes as JSON lines\n"
+      "  open STORE [-- CMD]  Run CMD or a shell against a private copy of a store\n"
+      "  bootstrap STORE      Create a store in etcd from this host's journal\n"
+      "\n"
+      "Examples:\n"
+      "  vxs fleet vms 'web*'\n"
+      "  vxs fleet open host-a -- vxs log -n 3");
+}
+
+void add_help_commands(CLI::App& app, Parsed& parsed) {
+  CLI::App* help = app.add_subcommand("help", "Show help for vxs or for a command");
+  help->add_option("COMMAND", parsed.help_topic, "Command to describe");
+  help->footer(
+      "Examples:\n"
+      "  vxs help log\n"
+      "  vxs help pin add");
+  app.add_subcommand("version", "Print the version")
       ->footer(
-          "vxs fleet                        lists the stores\n"
-          "vxs fleet vms [PATTERN]          which VM runs on which host; fleet watch: as it "
-          "changes\n"
-          "vxs fleet open STORE [-- CMD]    starts a private daemon on a copy, and CMD or a shell\n"
-          "vxs fleet put STORE              makes a store in etcd of this host's journal\n"
-          "vxs fleet COMMAND --help, and vxenstored-replicate(8), have the options.");
+          "Examples:\n"
+          "  vxs version");
+}
+
+int print_usage_error(const CLI::App& command, const std::string& message) {
+  std::cerr << "vxs: " << printable(message) << '\n' << format_short_usage(command);
+  return kExitUsage;
+}
+
+/// Implements `vxs help [COMMAND...]`. Returns the exit code.
+int print_help_topic(const CLI::App& app, const std::vector<std::string>& topic) {
+  const CLI::App* command = &app;
+  for (const std::string& name : topic) {
+    if (command->get_prefix_command()) break;  // its subcommands belong to another program
+    const CLI::App* const subcommand = find_subcommand(*command, name);
+    if (subcommand == nullptr) {
+      return print_usage_error(*command, describe_unknown_command(*command, name));
+    }
+    command = subcommand;
+  }
+  std::cout << format_help(*command);
+  return kExitOk;
 }
 
 CommandOptions chosen(const CLI::App& app, const Parsed& parsed) {
@@ -297,10 +544,13 @@ CommandOptions chosen(const CLI::App& app, const Parsed& parsed) {
   if (app.got_subcommand("import")) return parsed.import_;
   if (app.got_subcommand("why")) return parsed.why;
   if (app.got_subcommand("retention")) return RetentionOptions{};
-  if (app.got_subcommand("pin")) return parsed.pin;
-  if (app.got_subcommand("pins")) return PinsOptions{};
+  if (app.got_subcommand("pin")) {
+    const CLI::App& pin = *app.get_subcommand("pin");
+    if (pin.got_subcommand("add") || pin.got_subcommand("rm")) return parsed.pin;
+    return PinsOptions{};
+  }
   if (app.got_subcommand("redact")) return parsed.redact;
-  if (app.got_subcommand("lives")) return parsed.lives;
+  if (app.got_subcommand("vms")) return parsed.lives;
   if (app.got_subcommand("restore")) return parsed.restore;
   if (app.got_subcommand("wait")) return parsed.wait;
   if (app.got_subcommand("top")) return parsed.top;
@@ -316,13 +566,14 @@ CommandOptions chosen(const CLI::App& app, const Parsed& parsed) {
 }  // namespace
 
 std::optional<Options> parse_command_line(int argc, const char* const* argv, int& exit_code) {
-  CLI::App app("vxs: read the history and the state of vxenstored", "vxs");
-  app.footer(kMoments);
-  app.set_version_flag("--version", "vxs " + std::string(daemon::kVersion));
+  CLI::App app("Inspect and manage vxenstored and its history", "vxs");
+  const std::string version = "vxs " + std::string(daemon::kVersion);
+  app.set_help_flag("-h,--help", "Show help");
   app.require_subcommand(1);
   app.fallthrough();
   Parsed parsed;
   add_common(app, parsed.options.common, parsed.colour);
+  app.set_version_flag("--version", version, "Print the version");
   add_why(app, parsed);
   add_lives(app, parsed);
   add_top(app, parsed);
@@ -332,22 +583,49 @@ std::optional<Options> parse_command_line(int argc, const char* const* argv, int
   add_other_commands(app, parsed);
   add_orders(app, parsed);
   add_stream_commands(app, parsed);
-  add_fleet(app);
-  try {
-    app.parse(argc, argv);
-  } catch (const CLI::Success& asked) {  // --help, --version
-    exit_code = app.exit(asked);
-    return std::nullopt;
-  } catch (const CLI::ParseError& error) {
-    std::cerr << "vxs: " << printable(error.what()) << "\nTry: vxs --help\n";
-    exit_code = kExitUsage;
+  add_fleet(app, parsed);
+  add_help_commands(app, parsed);
+  // Set last, because subcommands inherit the footer when they are created.
+  app.footer(
+      "Exit status:\n"
+      "  0  Success\n"
+      "  1  Nothing matched, or a problem was found\n"
+      "  2  Invalid command line or configuration\n"
+      "  3  The daemon, journal or history cannot be accessed");
+  exit_code = kExitOk;
+  if (argc <= 1) {
+    std::cout << format_help(app);
     return std::nullopt;
   }
+  try {
+    app.parse(argc, argv);
+  } catch (const CLI::CallForVersion&) {
+    std::cout << version << '\n';
+    return std::nullopt;
+  } catch (const CLI::ParseError& error) {
+    const CLI::App& command = selected_command(app);
+    // `vxs lgo --help` is an unknown command, not a request for the general help.
+    const bool has_unknown_command = &command == &app && app.remaining_size() != 0;
+    if (error.get_name() == "CallForHelp" && !has_unknown_command) {
+      std::cout << format_help(command);
+    } else {
+      exit_code = print_usage_error(command, describe_parse_error(app, error));
+    }
+    return std::nullopt;
+  }
+  if (app.got_subcommand("help")) {
+    exit_code = print_help_topic(app, parsed.help_topic);
+    return std::nullopt;
+  }
+  if (app.got_subcommand("version")) {
+    std::cout << version << '\n';
+    return std::nullopt;
+  }
+  parsed.options.usage = format_short_usage(selected_command(app));
   parsed.options.common.colour = parsed.colour == "always"  ? ColourMode::kAlways
                                  : parsed.colour == "never" ? ColourMode::kNever
                                                             : ColourMode::kAuto;
   parsed.options.command = chosen(app, parsed);
-  exit_code = kExitOk;
   return std::move(parsed.options);
 }
 

@@ -18,6 +18,7 @@ struct CommonOptions {
   std::string repository;  ///< --repository, "" when not given
   ColourMode colour = ColourMode::kAuto;
   bool json = false;
+  bool no_pager = false;
 };
 
 struct LogOptions {
@@ -113,7 +114,7 @@ struct WaitOptions {
   std::string timeout;  ///< "10s"; "": none
 };
 struct TopOptions {
-  std::string by = "who";  ///< or "path"
+  std::string by = "client";  ///< or "path"
   std::string since, until;
   std::uint64_t limit = 20;  ///< 0: no limit
 };
@@ -140,6 +141,7 @@ using CommandOptions =
 struct Options {
   CommonOptions common;
   CommandOptions command;
+  std::string usage;  ///< the lines to print after a usage error
 };
 
 /// Parses the command line. When there is nothing to run (--help, --version, an error, which it

@@ -67,11 +67,17 @@ std::string printable(std::string_view text) {
   return out;
 }
 
-Output::Output(ColourMode mode) : last_flush_(std::chrono::steady_clock::now()) {
+std::string quantity(std::uint64_t count, std::string_view noun, std::string_view plural) {
+  const std::string text = std::to_string(count) + ' ';
+  if (count == 1) return text + std::string(noun);
+  return text + (plural.empty() ? std::string(noun) + 's' : std::string(plural));
+}
+
+Output::Output(ColourMode mode, int fd) : fd_(fd), last_flush_(std::chrono::steady_clock::now()) {
   const char* const none = std::getenv("NO_COLOR");
-  is_terminal_ = isatty(STDOUT_FILENO) == 1;
+  is_terminal_ = isatty(fd_) == 1;
   winsize size{};
-  if (is_terminal_ && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0) width_ = size.ws_col;
+  if (is_terminal_ && ioctl(fd_, TIOCGWINSZ, &size) == 0) width_ = size.ws_col;
   const char* const columns = std::getenv("COLUMNS");
   if (is_terminal_ && columns != nullptr && std::atoi(columns) > 0) {
     width_ = static_cast<std::size_t>(std::atoi(columns));
@@ -83,6 +89,11 @@ Output::Output(ColourMode mode) : last_flush_(std::chrono::steady_clock::now()) 
 Output::~Output() {
   if (filter_ && !buffer_.empty() && !buffer_.ends_with('\n')) buffer_ += '\n';
   flush();
+}
+
+void Output::start_pager() {
+  flush();
+  if (is_terminal_) pager_.emplace();
 }
 
 void Output::filter_lines(LineFilter filter) {
@@ -150,12 +161,12 @@ void Output::flush() {
     }
     rest = filtered;
   }
-  while (!rest.empty() && open_) {
-    const ssize_t written = ::write(STDOUT_FILENO, rest.data(), rest.size());
+  while (!rest.empty() && open()) {
+    const ssize_t written = ::write(fd_, rest.data(), rest.size());
     if (written >= 0) {
       rest.remove_prefix(static_cast<std::size_t>(written));
     } else if (errno != EINTR) {
-      open_ = false;
+      error_ = errno;
     }
   }
   buffer_.erase(0, ready);

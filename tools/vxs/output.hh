@@ -5,11 +5,16 @@
 // sequences, and only this class writes them. write_raw() is the one way around (--raw).
 #pragma once
 
+#include <unistd.h>
+
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
+
+#include "tools/vxs/pager.hh"
 
 namespace vxs::tools {
 
@@ -29,10 +34,14 @@ enum class ColourMode : std::uint8_t { kAuto, kAlways, kNever };
 class Output {
  public:
   /// Colours: kAuto means on a terminal unless NO_COLOR is set.
-  explicit Output(ColourMode mode);
+  explicit Output(ColourMode mode, int fd = STDOUT_FILENO);
   ~Output();
   Output(const Output&) = delete;
   Output& operator=(const Output&) = delete;
+
+  /// Sends all further output through the user's pager if this is a terminal. Colours and width
+  /// remain those of the terminal. The destructor waits for the pager. Standard output only.
+  void start_pager();
 
   /// Takes a line without its newline and returns the line to print.
   using LineFilter = std::function<std::string(std::string_view line)>;
@@ -52,10 +61,14 @@ class Output {
   /// The columns of the terminal; 0: there is none, or nobody knows.
   [[nodiscard]] std::size_t width() const noexcept { return width_; }
   /// False once the reader is gone; a command then stops quietly.
-  [[nodiscard]] bool open() const noexcept { return open_; }
+  [[nodiscard]] bool open() const noexcept { return error_ == 0; }
+  /// The errno of the write that failed, or 0.
+  [[nodiscard]] int error() const noexcept { return error_; }
 
  private:
-  bool open_ = true;
+  int fd_;
+  std::optional<Pager> pager_;
+  int error_ = 0;
   bool colours_ = false;
   bool is_terminal_ = false;
   std::size_t width_ = 0;
@@ -77,5 +90,9 @@ class Line {
 
 /// The filter of Output for other places (error messages on stderr).
 [[nodiscard]] std::string printable(std::string_view text);
+
+/// Returns "1 node" or "2 nodes". `plural` defaults to `noun` + "s".
+[[nodiscard]] std::string quantity(std::uint64_t count, std::string_view noun,
+                                   std::string_view plural = {});
 
 }  // namespace vxs::tools

@@ -1,4 +1,4 @@
-// vxs pin, vxs pins
+// vxs pin add, list and rm
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -28,9 +28,9 @@ int run(Context& context, const PinOptions& options) {
   if (!location) return report(context, location.error());
   if (options.remove) return obey(*location, {"unpin", options.name});
   if (reader::parse_moment(options.name)) {
-    return report(context,
-                  {reader::ReadError::Kind::kUsage,
-                   options.name + " is a moment itself: give the pin a name that is none"});
+    return report(context, {reader::ReadError::Kind::kUsage,
+                            "invalid pin name '" + options.name +
+                                "': expected a name that is not itself a revision"});
   }
   const auto repository = open_history(context);
   if (!repository) return report(context, repository.error());

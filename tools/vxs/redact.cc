@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "daemon/host/config/config.hh"
+#include "store/byte_size.hh"
 #include "tools/vxs/commands.hh"
 #include "tools/vxs/exit_code.hh"
 #include "tools/vxs/history_order.hh"
@@ -34,11 +35,10 @@ reader::ReadResult<std::string> pattern_of(const Context& context, const std::st
 }
 
 void show_progress(std::uint64_t done, std::uint64_t all, std::uint64_t& shown) {
-  constexpr std::uint64_t kMib = 1U << 20U;
   const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, all);
   if (std::exchange(shown, tenths) == tenths) return;
-  std::cerr << fmt::format("vxs: writing the history anew: {} of about {} MiB\n", done / kMib,
-                           all / kMib + 1);
+  std::cerr << fmt::format("vxs: rewriting the history: {} of about {}\n", store::format_size(done),
+                           store::format_size(all));
 }
 
 }  // namespace

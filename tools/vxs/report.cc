@@ -90,7 +90,7 @@ class Report {
       why.vm = options_.vm;
       (void)run(context_, why);
     }
-    begin("vxs lives");
+    begin("vxs vms");
     LivesOptions lives;
     lives.limit = kLives;
     (void)run(context_, lives);

@@ -108,7 +108,9 @@ class OldTree {
   reader::ReadResult<reader::HistoryNode> add(const std::string& path) {
     const auto node = tree_.find(path);
     if (!node) return tl::make_unexpected(node.error());
-    if (!*node) return reader::not_found(path + " was not there then");
+    if (!*node)
+      return reader::not_found("cannot restore " + path +
+                               ": the path did not exist at that revision");
     return add(path, **node).map([&] { return **node; });
   }
 
@@ -173,7 +175,7 @@ class OldTree {
 };
 
 std::string system_error(std::string_view what, const std::string& path) {
-  return fmt::format("the daemon refused to {} {}: {}", what, path, std::strerror(errno));
+  return fmt::format("cannot {} {}: {}", what, path, std::strerror(errno));
 }
 
 /// One transaction of the running daemon. It ends without a change unless commit() is called.
@@ -229,10 +231,8 @@ class Transaction {
   reader::ReadResult<bool> commit() {
     if (xs_transaction_end(store_, std::exchange(id_, 0), false)) return true;
     if (errno == EAGAIN) return false;
-    return reader::unreadable(
-        fmt::format("the daemon refused the transaction: {}, so that nothing "
-                    "has changed",
-                    std::strerror(errno)));
+    return reader::unreadable(fmt::format("cannot commit the transaction: {}; nothing was changed",
+                                          std::strerror(errno)));
   }
 
  private:
@@ -262,9 +262,11 @@ bool is_up_to_date(const std::optional<NewNode>& newest, const std::optional<New
 /// What speaks against the change; "": nothing.
 std::string refusal_of(const reader::NodeChange& change, const OldNode& old,
                        const Writers& writers) {
-  if (is_of_driver(change.path)) return "a driver uses it, and does not expect an older value";
-  if (change.created && !old.has_value) return "history does not have its value";
-  if (change.perms_changed() && old.perms != old.shown) return "it belonged to a VM that is gone";
+  if (is_of_driver(change.path))
+    return "a driver uses this node and does not expect an older value";
+  if (change.created && !old.has_value) return "the value is not in the history";
+  if (change.perms_changed() && old.perms != old.shown)
+    return "the permissions refer to a destroyed domain";
   return change.created ? writers.objection_to_return(change.path) : writers.objection(change.path);
 }
 
@@ -300,7 +302,7 @@ reader::ReadResult<std::vector<Restoration>> plan(Transaction& transaction,
     }
     step.refusal = is_up_to_date(old.newest, *now)
                        ? refusal_of(change, old, writers)
-                       : "it changed a moment ago, and history does not say yet by whom";
+                       : "the node has a recent change that is not in the history yet";
     steps.push_back(std::move(step));
   }
   return steps;
@@ -374,8 +376,9 @@ reader::ReadResult<Past> read_past(const Context& context, const RestoreOptions&
   const auto tree = tree_at(*repository, *commit, *place);
   if (!tree) return tl::make_unexpected(tree.error());
   if (place->path.starts_with('@')) {
-    return reader::bad_request("special nodes have no value to restore: xenstore-chmod " +
-                               place->path + " sets who may watch them");
+    return reader::bad_request(
+        "cannot restore " + place->path +
+        ": special nodes have no value; use xenstore-chmod to set their watch permissions");
   }
   OldTree old(*repository, now->tree, *tree);
   auto nodes = old.read(place->path);
@@ -390,8 +393,7 @@ reader::ReadResult<std::optional<int>> try_once(Context& context, const RestoreO
                                                 const Past& past, xs_handle* store) {
   Transaction transaction(store);
   if (!transaction.is_open()) {
-    return reader::unreadable(
-        fmt::format("the daemon refused a transaction: {}", std::strerror(errno)));
+    return reader::unreadable(fmt::format("cannot start a transaction: {}", std::strerror(errno)));
   }
   std::vector<std::string> skipped;
   const auto steps = plan(transaction, past.nodes, past.above, past.writers, skipped);
@@ -412,14 +414,16 @@ reader::ReadResult<std::optional<int>> try_once(Context& context, const RestoreO
   print(context, *steps, applies);
   for (const std::string& message : skipped) std::cerr << "vxs: " << printable(message) << '\n';
   if (steps->empty()) {
-    std::cerr << (skipped.empty() ? "vxs: all is as it was then\n"
-                                  : "vxs: nothing else to restore\n");
+    std::cerr << (skipped.empty()
+                      ? "vxs: nothing to restore: the nodes already match that revision\n"
+                      : "vxs: nothing else to restore\n");
   } else if (refused != 0 && !options.force) {
-    std::cerr << "vxs: nothing was changed, because of what is refused; choose a path without it, "
-                 "or say --force\n";
+    std::cerr << "vxs: nothing was changed because "
+              << quantity(static_cast<std::uint64_t>(refused), "node was", "nodes were")
+              << " refused; restore a narrower path or use --force\n";
     return kExitFinding;
   } else if (!options.apply) {
-    std::cerr << "vxs: nothing was changed yet: --apply does it\n";
+    std::cerr << "vxs: dry run, nothing was changed; use --apply to restore\n";
   }
   return kExitOk;
 }
@@ -431,9 +435,9 @@ std::string foreign_history(const Location& location) {
   std::error_code error;
   if (own.empty() || std::filesystem::equivalent(own, location.history_dir, error)) return {};
   return fmt::format(
-      "the daemon at {} has its history in {}, and not in {}: --force restores from "
-      "there nevertheless",
-      location.socket, own, location.history_dir);
+      "cannot restore from {}: the daemon at {} writes its history to {}; use --force to restore "
+      "from another history",
+      location.history_dir, location.socket, own);
 }
 
 }  // namespace
@@ -455,9 +459,11 @@ int run(Context& context, const RestoreOptions& options) {
     if (!code) return report(context, code.error());
     if (*code) return **code;
   }
-  return report(context, {reader::ReadError::Kind::kUnreadable,
-                          "others write there all the time, so that nothing was changed: vxs log " +
-                              options.path + " --follow shows who"});
+  return report(context,
+                {reader::ReadError::Kind::kUnreadable,
+                 fmt::format("cannot restore {0}: the transaction conflicted {1} times and nothing "
+                             "was changed; run 'vxs log --follow {0}' to see the other writers",
+                             options.path, kTries)});
 }
 
 }  // namespace vxs::tools

@@ -57,11 +57,13 @@ tl::expected<void, std::string> bring_up_to_date(const std::string& repository) 
     if (there >= *wanted) return {};
     const std::string_view state = told(*status, "history");
     if (state != "ok") {
-      return tl::make_unexpected(fmt::format(
-          "history is {} at Seq {} of {}: the daemon's log says why", state, there, *wanted));
+      return tl::make_unexpected(
+          fmt::format("the history is {} at #{}, but the store is at #{}; see the daemon's log",
+                      state, there, *wanted));
     }
     if (Clock::now() >= until) {
-      return tl::make_unexpected(fmt::format("history is at Seq {} of {} yet", there, *wanted));
+      return tl::make_unexpected(
+          fmt::format("the history is still at #{}, but the store is at #{}", there, *wanted));
     }
     std::this_thread::sleep_for(kBetweenQuestions);
   }

@@ -96,7 +96,7 @@ class Waiter {
       while (true) {
         unsigned int count = 0;
         const Freed<char*> event(xs_read_watch(store_.get(), &count));
-        if (!event) return tl::make_unexpected("the daemon has closed the connection");
+        if (!event) return tl::make_unexpected("cannot wait: the daemon closed the connection");
         if (matters(*event)) break;
       }
     }
@@ -161,7 +161,8 @@ class Waiter {
 
 using Waited = tl::expected<void, std::string>;
 
-void print(Context& context, const std::string& condition, Seen& seen, bool holds) {
+void print(Context& context, const WaitOptions& options, Seen& seen, bool holds) {
+  const std::string& condition = options.condition;
   const std::lock_guard lock(seen.mutex);
   if (context.json()) {
     Json json{{"condition", condition}, {"holds", holds}};
@@ -174,13 +175,15 @@ void print(Context& context, const std::string& condition, Seen& seen, bool hold
     context.out.write(json_line(json));
     return;
   }
-  std::string text = seen.path;
-  if (text.empty()) text = seen.has_answer ? "there is no such VM" : "the daemon does not answer";
-  if (!seen.path.empty()) text += seen.value ? " = " + display_value(*seen.value) : " is not there";
+  std::string state = seen.has_answer ? "the VM does not exist" : "the daemon is not responding";
+  if (!seen.path.empty()) {
+    state = seen.path + (seen.value ? " = " + display_value(*seen.value) : " does not exist");
+  }
   if (holds) {
-    context.out.write(text + "\n");
+    context.out.write(state + "\n");
   } else {
-    std::cerr << "vxs: it did not come to that: " << printable(text) << '\n';
+    print_error(fmt::format("timed out after {} waiting for '{}': {}{}", options.timeout, condition,
+                            seen.value ? "currently " : "", state));
   }
 }
 
@@ -192,7 +195,8 @@ int run(Context& context, const WaitOptions& options) {
   const auto timeout = reader::parse_duration(options.timeout);
   if (!timeout && !options.timeout.empty()) {
     return report(context, {reader::ReadError::Kind::kUsage,
-                            "\"" + options.timeout + "\" is no time to wait: say 10s or 2m30s"});
+                            "invalid timeout '" + options.timeout +
+                                "': expected a duration such as 10s or 2m30s"});
   }
   const auto location = locate(context.common);
   if (!location) return report(context, location.error());
@@ -207,12 +211,12 @@ int run(Context& context, const WaitOptions& options) {
                             : tl::make_unexpected(store.error()));
   }).detach();
   if (timeout && answer.wait_for(std::chrono::seconds(*timeout)) != std::future_status::ready) {
-    print(context, options.condition, *seen, false);
+    print(context, options, *seen, false);
     return kExitFinding;
   }
   const Waited done = answer.get();
   if (!done) return report(context, {reader::ReadError::Kind::kUnreadable, done.error()});
-  print(context, options.condition, *seen, true);
+  print(context, options, *seen, true);
   return kExitOk;
 }
 

@@ -50,9 +50,13 @@ void tell(Context& context, const web::Listener& listener, const std::string& to
   if (context.json()) {
     context.out.write(json_line({{"address", address}, {"ssh", ssh}}));
   } else {
-    context.out.write(fmt::format("On the machine with your browser run\n    {}\n", ssh));
-    if (listener.port != 0) context.out.write("unless it is this one, ");
-    context.out.write(fmt::format("and open\n    {}\nCtrl-C ends the page.\n", address));
+    context.out.write(fmt::format(
+        "{}\n    {}\n",
+        listener.port == 0 ? "To open the web UI, run this on the machine with your browser:"
+                           : "If your browser is on another machine, first run this there:",
+        ssh));
+    context.out.write(
+        fmt::format("Then open:\n    {}\nPress Ctrl-C to stop the server.\n", address));
   }
   context.out.flush();
 }

@@ -54,7 +54,7 @@ class Writers {
   /// Why a node that is there is not to be overwritten; "": it may be.
   [[nodiscard]] std::string objection(const std::string& path) const {
     const auto last = last_.find(path);
-    if (last == last_.end()) return "it changed since, and history does not say who did it";
+    if (last == last_.end()) return "the node was changed later by an unknown client";
     return objection(last->second, "changed");
   }
 
@@ -88,7 +88,7 @@ class Writers {
   [[nodiscard]] std::string objection(std::size_t number, std::string_view did) const {
     const std::string who = name(writers_[number]);
     if (who == name(writers_.back())) return {};
-    return fmt::format("{} {} it since, with #{}", who, did, writers_[number].seq);
+    return fmt::format("{} {} the node later, in #{}", who, did, writers_[number].seq);
   }
 
   /// "xl[7963]": of two shells each is somebody else.

@@ -39,16 +39,19 @@ bool is_same_secret(std::string_view a, std::string_view b) {
 }  // namespace
 
 std::optional<Refusal> refuse(const Caller& caller) {
-  if (!caller.only_reads) return Refusal{405, "this server only reads: GET and HEAD"};
+  if (!caller.only_reads)
+    return Refusal{405,
+                   "method not allowed: the web UI is read-only and accepts only GET and HEAD"};
   if (!is_loopback(caller.host)) {
-    return Refusal{421, "open this page as http://localhost:PORT/, as vxs web printed it"};
+    return Refusal{
+        421, "invalid Host header: open the http://localhost:PORT/ URL that 'vxs web' printed"};
   }
   const bool is_own_page =
       caller.site.empty() || caller.site == "same-origin" || caller.site == "none";
   const bool is_own_origin =
       caller.origin.empty() || is_same_word(caller.origin, "http://" + std::string(caller.host));
   if (!is_own_page || !is_own_origin) {
-    return Refusal{403, "another page asked: type the address, or paste it"};
+    return Refusal{403, "cross-origin request denied: enter the URL in the address bar"};
   }
   return std::nullopt;
 }

@@ -163,7 +163,7 @@ std::string Answer::last_line(int exit_code) const {
   }
   while (text.ends_with('\n')) text.pop_back();
   if (text.empty() && (exit_code == 0 || has_begun_)) return {};
-  if (text.empty()) text = "vxs ended without an answer";
+  if (text.empty()) text = "vxs exited without output";
   const nlohmann::json line{{exit_code == 0 ? "note" : "error", text}};
   return line.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
 }

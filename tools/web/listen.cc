@@ -21,23 +21,25 @@ namespace {
 using Result = tl::expected<Listener, std::string>;
 
 Result cannot_listen(const std::string& address) {
-  return tl::make_unexpected(fmt::format("cannot listen at {}: {}. --listen chooses another place",
-                                         address, std::strerror(errno)));
+  return tl::make_unexpected(
+      fmt::format("cannot listen on {}: {}; use --listen to choose another address", address,
+                  std::strerror(errno)));
 }
 
 Result listen_at_path(const std::string& path) {
   sockaddr_un name{};
   name.sun_family = AF_UNIX;
   if (path.size() >= sizeof name.sun_path) {
-    return tl::make_unexpected(path + " is too long for the name of a socket");
+    return tl::make_unexpected("cannot listen on " + path + ": the socket path is too long");
   }
   path.copy(name.sun_path, path.size());
   const auto* const address = reinterpret_cast<const sockaddr*>(&name);
   constexpr int kType = SOCK_STREAM | SOCK_CLOEXEC;
   const process::Descriptor probe(::socket(AF_UNIX, kType, 0));
   if (::connect(probe.get(), address, sizeof name) == 0) {
-    return tl::make_unexpected("another vxs web listens at " + path +
-                               ": use its page, or choose another place with --listen");
+    return tl::make_unexpected("cannot listen on " + path +
+                               ": another 'vxs web' is using this socket; use that server, or "
+                               "choose another address with --listen");
   }
   struct stat file {};
   if (::lstat(path.c_str(), &file) == 0 && S_ISSOCK(file.st_mode)) ::unlink(path.c_str());
@@ -80,10 +82,10 @@ Result listen_at(const std::string& address) {
         store::reader::whole_number<std::uint16_t>(std::string_view(address).substr(host.size()));
     if (port) return listen_at_port(address, *port);
   }
-  return tl::make_unexpected(fmt::format(
-      "\"{}\" is neither the absolute path of a socket nor 127.0.0.1:PORT. Other machines reach "
-      "the page by ssh only",
-      address));
+  return tl::make_unexpected(
+      fmt::format("invalid listen address '{}': expected PORT, 127.0.0.1:PORT or an absolute "
+                  "socket path; use an SSH tunnel for remote access",
+                  address));
 }
 
 }  // namespace vxs::web

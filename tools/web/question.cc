@@ -16,7 +16,7 @@ struct Question {
 };
 
 constexpr std::array kQuestions{
-    Question{.name = "lives", .options = "since limit", .flags = "left", .operands = "vm"},
+    Question{.name = "vms", .options = "since limit", .flags = "orphans", .operands = "vm"},
     Question{.name = "why", .operands = "vm device"},
     Question{.name = "log",
              .options = "since until by domain vm op value limit pin",
@@ -32,7 +32,7 @@ constexpr std::array kQuestions{
     Question{.name = "status"},
     Question{.name = "quota", .operands = "vm"},
     Question{.name = "retention"},
-    Question{.name = "pins"},
+    Question{.name = "pins", .words = "pin list"},
     Question{.name = "fleet", .words = "fleet vms"},
 };
 

@@ -98,7 +98,8 @@ Fields fields_of(evhttp_request* request) {
 Server::Server(process::Descriptor listener, std::string token, std::vector<std::string> vxs)
     : token_(std::move(token)), vxs_(std::move(vxs)), base_(event_base_new()) {
   if (base_) http_.reset(evhttp_new(base_.get()));
-  if (!http_) throw std::runtime_error("libevent does not start");
+  if (!http_)
+    throw std::runtime_error("cannot start the web server: libevent initialisation failed");
   evhttp_set_max_headers_size(http_.get(), kMostHeaders);
   evhttp_set_max_body_size(http_.get(), kMostBody);
   evhttp_set_gencb(
@@ -107,7 +108,7 @@ Server::Server(process::Descriptor listener, std::string token, std::vector<std:
       this);
   evutil_make_socket_nonblocking(listener.get());
   if (evhttp_accept_socket(http_.get(), listener.get()) != 0) {
-    throw std::runtime_error("libevent does not take the socket");
+    throw std::runtime_error("cannot start the web server: libevent rejected the listening socket");
   }
   (void)listener.release();  // evhttp closes it
 }
@@ -136,7 +137,7 @@ void Server::serve(evhttp_request* request) {
   const std::string_view name =
       path == "/" ? "index.html" : path.substr(std::min<std::size_t>(1, path.size()));
   const auto found = std::ranges::find(assets(), name, &Asset::name);
-  if (found == assets().end()) return refuse_with(request, 404, "there is no such file");
+  if (found == assets().end()) return refuse_with(request, 404, "file not found");
   add_headers(request, type_of(name));
   reply(request, HTTP_OK, found->bytes);
 }
@@ -144,13 +145,14 @@ void Server::serve(evhttp_request* request) {
 void Server::answer(evhttp_request* request, std::string_view command) {
   if (!has_token(header(request, "Authorization"), token_)) {
     return refuse_with(request, 401,
-                       "the token is missing or an old one: open the address that vxs web printed");
+                       "missing or invalid token: open the URL that 'vxs web' printed");
   }
   const auto words = words_of(command, fields_of(request));
   if (!words)
-    return refuse_with(request, 400, "there is no such question: see vxs-history(1), web");
+    return refuse_with(request, 400,
+                       "unknown API endpoint or parameter: see 'web' in vxs-history(1)");
   if (answers_.size() >= kMostAnswers) {
-    return refuse_with(request, 503, "too many questions at once: close some pages");
+    return refuse_with(request, 503, "too many concurrent requests: close some browser tabs");
   }
   std::vector<std::string> line = vxs_;
   line.insert(line.end(), words->begin(), words->end());

@@ -168,8 +168,8 @@ TEST_F(From422, Bug_H10_AQuotaThatNobodySetIsWhatIsConfigured) {
   EXPECT_EQ(quota(dom0, {"3", "watches"}), "7") << "this one was set";
   const std::string file = dir_.path() + "/exported";
   support::Command command;
-  command.argv = {support::required_env("VXS_BUILD_DIR") + "/tools/vxs", "export", "--version", "1",
-                  file};
+  command.argv = {support::required_env("VXS_BUILD_DIR") + "/tools/vxs", "export",
+                  "--stream-version", "1", file};
   command.env = {{"XENSTORED_RUNDIR", dir_.path()}};
   command.output = dir_.path() + "/losses";
   EXPECT_EQ(support::ChildProcess(command).wait(30s), 0);

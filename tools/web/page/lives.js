@@ -190,7 +190,7 @@ function Toolbar({ lives, hasMore, route, zoom, reset }) {
 
 export function Lives({ route, conflicts }) {
   const [limit, setLimit] = useState(40);
-  const { rows: lives, error, isComplete } = useAnswer('lives', { limit });
+  const { rows: lives, error, isComplete } = useAnswer('vms', { limit });
   const { rows: writers } = useAnswer(useIsDrawn() ? 'top' : null, { limit: 50 });
   const element = useRef();
   const seen = useWindow(element);

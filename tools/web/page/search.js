@@ -17,8 +17,8 @@ function Found({ title, question, route }) {
 
 /// A part of a name is enough for one of the newest; of all others history is asked for the whole one.
 function Vms({ text }) {
-  const newest = useAnswer('lives', { limit: 40 });
-  const { rows: called, error, isComplete } = useAnswer('lives', { vm: text, limit: 20 });
+  const newest = useAnswer('vms', { limit: 40 });
+  const { rows: called, error, isComplete } = useAnswer('vms', { vm: text, limit: 20 });
   const isCalledSo = (life) => `${life.vm}/${life.domid} dom${life.domid}`.toLowerCase().includes(text.toLowerCase());
   const lives = new Map([...newest.rows.filter(isCalledSo), ...called].map((life) => [keyOf(life), life]));
   const found = [...lives.values()];

@@ -19,7 +19,7 @@ const changesOf = ({ who, path }) =>
 
 export function Writers({ route }) {
   const { since = '', by = '' } = route.fields;
-  const { rows, error, isComplete } = useAnswer('top', { by: by || 'who', since, limit: 100 });
+  const { rows, error, isComplete } = useAnswer('top', { by: by || 'client', since, limit: 100 });
   const most = Math.max(1, ...rows.map((row) => row.changes));
   const isByPath = by === 'path';
   return html`<div class="view writers">
