@@ -70,6 +70,7 @@ TEST_F(CommandLineTest, UsageErrorsNameTheMistakeAndTheCommand) {
       {{"top", "--since"}, "option --since requires a value", "top"},
       {{"top", "-n", "x"}, "invalid value 'x' for --limit: expected a non-negative integer", "top"},
       {{"top", "--by", "x"}, "invalid value 'x' for --by: expected one of client, path", "top"},
+      {{"export", "--version", "1", "file"}, "unexpected argument 'file'", "export"},
       {{"path", "/a", "/b"}, "unexpected argument '/b'", "path"},
       {{"restore", "/a"}, "missing option --at REV", "restore [OPTIONS] --at REV PATH"},
       {{"restore", "/a", "--at", "1", "--apply", "--dry-run"},

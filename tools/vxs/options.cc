@@ -444,7 +444,7 @@ void add_stream_commands(CLI::App& app, Parsed& parsed) {
                   "Write version 1 (for C xenstored) or 2 (default; for 'vxs import'). C xenstored "
                   "4.22 also reads version 2, unless a watch has a depth")
       ->type_name("VERSION")
-      ->check(CLI::IsMember({1, 2}));
+      ->check(CLI::IsMember({"1", "2"}));
   out->add_option("--journal-dir", parsed.export_.journal_dir,
                   "Read this journal (default: the daemon's)")
       ->type_name("DIR");
@@ -599,14 +599,13 @@ std::optional<Options> parse_command_line(int argc, const char* const* argv, int
   }
   try {
     app.parse(argc, argv);
-  } catch (const CLI::CallForVersion&) {
-    std::cout << version << '\n';
-    return std::nullopt;
   } catch (const CLI::ParseError& error) {
     const CLI::App& command = selected_command(app);
-    // `vxs lgo --help` is an unknown command, not a request for the general help.
-    const bool has_unknown_command = &command == &app && app.remaining_size() != 0;
-    if (error.get_name() == "CallForHelp" && !has_unknown_command) {
+    // `vxs lgo --help` and `vxs export --version 1 FILE` are mistakes and must not succeed.
+    const bool has_extras = app.remaining_size() != 0;
+    if (error.get_name() == "CallForVersion" && !has_extras) {
+      std::cout << version << '\n';
+    } else if (error.get_name() == "CallForHelp" && (!has_extras || &command != &app)) {
       std::cout << format_help(command);
     } else {
       exit_code = print_usage_error(command, describe_parse_error(app, error));
