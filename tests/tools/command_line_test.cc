@@ -87,6 +87,13 @@ TEST_F(CommandLineTest, UsageErrorsNameTheMistakeAndTheCommand) {
   }
 }
 
+TEST_F(CommandLineTest, WebListensOnLoopbackByDefault) {
+  // The port is out of range, so the command exits and reports the address that it tried.
+  for (const char* const address : {"70000", ":70000", "localhost:70000"}) {
+    EXPECT_THAT(vxs({"web", "--listen", address}).err, HasSubstr("'127.0.0.1:70000'"));
+  }
+}
+
 TEST_F(CommandLineTest, GlobalOptionsWorkAfterTheCommand) {
   const Outcome after =
       run_vxs({"log", "--json", "--no-pager", "--state-dir", dir_.path()}, environment());

@@ -157,12 +157,9 @@ TEST_F(MetricsTest, AServerSaysTheSame) {
   EXPECT_THAT(second.err, HasSubstr("Address already in use"));
   EXPECT_EQ(run_vxs({"metrics", "--listen", "127.0.0.1"}).exit_code, 2);
   // The short forms all mean the loopback address, where the first server holds the port.
-  for (const char* const command : {"metrics", "web"}) {
-    for (const char* const host : {"", ":", "localhost:"}) {
-      const Outcome run =
-          run_vxs({command, "--listen", fmt::format("{}{}", host, port)}, environment());
-      EXPECT_THAT(run.err, HasSubstr(fmt::format("127.0.0.1:{}: Address already in use", port)));
-    }
+  for (const char* const host : {"", ":", "localhost:"}) {
+    const Outcome run = run_vxs({"metrics", "--listen", fmt::format("{}{}", host, port)});
+    EXPECT_THAT(run.err, HasSubstr(fmt::format("127.0.0.1:{}: Address already in use", port)));
   }
 }
 
