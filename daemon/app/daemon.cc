@@ -14,6 +14,7 @@
 #include "daemon/app/host.hh"
 #include "daemon/app/initial_tree.hh"
 #include "daemon/app/log_commands.hh"
+#include "daemon/app/plural.hh"
 #include "daemon/host/config/words.hh"
 #include "daemon/host/version.hh"
 #include "daemon/server/control_quota.hh"
@@ -57,7 +58,7 @@ std::string ring_status(const RingServer& rings, const Lifecycle& lifecycle,
     if (!outage) continue;
     text = fmt::format(
         "host-ring: {}\nhost-ring-domid: {}\nhost-ring-time-us: {}\nhost-ring-cause: {}\n",
-        outage->frozen ? "frozen" : "unattached", domid, outage->since_us, outage->cause);
+        outage->frozen ? "disabled" : "unattached", domid, outage->since_us, outage->cause);
     break;
   }
   std::vector<DomId> guests;
@@ -89,11 +90,12 @@ std::string ring_slot_status(const SessionArea& area) {
 /// CONTROL vxs-history: gives the history thread an order, or says how far one is.
 ControlResult order_history(HistoryThread* history, ControlArgs args) {
   if (args.empty()) return tl::unexpected(protocol::Error::kInval);
-  if (history == nullptr) return "refused this daemon writes no history";
-  std::uint64_t number = 0;
-  const char* const end = args[0].data() + args[0].size();
-  const auto read = std::from_chars(args[0].data(), end, number);
-  if (args.size() == 1 && read.ec == std::errc{} && read.ptr == end) {
+  if (history == nullptr) return "error history is disabled in this daemon";
+  if (args.size() == 2 && args[0] == "status") {
+    std::uint64_t number = 0;
+    const char* const end = args[1].data() + args[1].size();
+    const auto read = std::from_chars(args[1].data(), end, number);
+    if (read.ec != std::errc{} || read.ptr != end) return tl::unexpected(protocol::Error::kInval);
     return history->orders().answer(number).substr(0, protocol::kMaxPayload - 1);
   }
   return std::to_string(history->orders().add({args.begin(), args.end()}));
@@ -159,11 +161,11 @@ process::StartResult<void> Daemon::open_xen(supervisor::Inheritance& inheritance
   if (!opened) {
     if (required) {
       return process::start_error(
-          fmt::format("{}. Its kernel modules may be missing (modprobe -a xen-evtchn xen-gntdev); "
-                      "--xen off serves sockets only",
+          fmt::format("{}. Load the Xen kernel modules (modprobe -a xen-evtchn xen-gntdev), or use "
+                      "--xen off to serve socket clients only",
                       opened.error()));
     }
-    spdlog::warn("{}: no guest is served, only clients on the socket", opened.error());
+    spdlog::warn("{}; serving socket clients only, not guests", opened.error());
     return {};
   }
   hypervisor_ = std::move(*opened);
@@ -189,8 +191,7 @@ process::StartResult<void> Daemon::recover_domains() {
   const auto now = hypervisor_->domains();
   if (!now) {
     return process::start_error(
-        fmt::format("Xen cannot say which domains there are: {}", std::strerror(now.error())),
-        now.error());
+        fmt::format("cannot list the Xen domains: {}", std::strerror(now.error())), now.error());
   }
   server_->recover(std::move(report.system), *now,
                    [this] { return rings_->attach_own(config_.store_domid); });
@@ -200,12 +201,13 @@ process::StartResult<void> Daemon::recover_domains() {
   });
   if (!watching) {
     return process::start_error(
-        fmt::format("the event of domains that end (VIRQ_DOM_EXC) cannot be bound: {}; is another "
-                    "xenstored running?",
-                    std::strerror(watching.error())),
+        fmt::format(
+            "cannot bind VIRQ_DOM_EXC (domain state changes): {}; is another xenstored running?",
+            std::strerror(watching.error())),
         watching.error());
   }
-  spdlog::info("serving {} rings of {} domains", rings_->ring_count(), now->size());
+  spdlog::info("serving {} for {}", plural(rings_->ring_count(), "ring"),
+               plural(now->size(), "domain"));
   return {};
 }
 
@@ -221,7 +223,8 @@ void Daemon::handle_signals() {
   on(SIGHUP, [this] { hang_up(); });
   // Operators send SIGUSR1 to oxenstored for a dump. By default it would end this process.
   for (const int number : {SIGUSR1, SIGUSR2}) {
-    on(number, [] { spdlog::info("a signal came that means nothing here; see `vxs export`"); });
+    on(number,
+       [] { spdlog::info("ignoring SIGUSR1/SIGUSR2; use `vxs export` to dump the store"); });
   }
 }
 
@@ -231,8 +234,8 @@ void Daemon::hang_up() {
   // If the configuration names another file, that one was opened just now.
   if (trace_.file() == traced && !trace_.reopen()) {
     spdlog::warn(
-        "the trace file {} cannot be opened again: nothing is traced. `xenstore-control logfile` "
-        "names another one",
+        "cannot reopen trace file {}; tracing is disabled. Use `xenstore-control logfile` to "
+        "choose another file",
         traced);
   }
   observer_.trace_changed();
@@ -252,8 +255,8 @@ Reconfigured Daemon::configurable() {
 void Daemon::open_trace() {
   if (!config_.trace_file.empty() && !trace_.set_file(config_.trace_file)) {
     spdlog::error(
-        "the trace file {} cannot be opened: nothing is traced. `xenstore-control logfile` names "
-        "another one",
+        "cannot open trace file {}; tracing is disabled. Use `xenstore-control logfile` to choose "
+        "another file",
         config_.trace_file);
   }
   for (const auto& change : config_.trace_control) (void)trace_.control(change);
@@ -333,8 +336,8 @@ process::StartResult<void> Daemon::begin(StartTimes& times) {
            (!is_empty || make_initial_tree(*server_));
   });
   if (journal().failing()) {
-    spdlog::error("the journal takes no record: serving what was recovered, read-only{}",
-                  journal().damaged() ? "" : " for now");
+    spdlog::error("cannot write to the journal; serving the recovered state read-only{}",
+                  journal().damaged() ? "" : " until the journal is writable again");
   }
   VXS_CRASH_POINT("start-recorded");
   times.mark("accounts");
@@ -370,8 +373,8 @@ void Daemon::start_history() {
   const bool is_there = env.exists(options.repository);
   options.size =
       config_.history_bytes(env.space(is_there ? options.repository : config_.state_dir));
-  options.guest_at_once = std::uint64_t{config_.guest_mib} << 20U;
-  options.guest_a_day = std::uint64_t{config_.guest_daily_mib} << 20U;
+  options.guest_at_once = config_.guest_burst_bytes;
+  options.guest_a_day = config_.guest_bytes_per_day;
   options.without_fold_rate = {config_.control_domid, config_.store_domid};
   HistoryThread::Hooks hooks;
   hooks.post = [this](auto task) { loop_.post(std::move(task)); };
@@ -393,7 +396,7 @@ void Daemon::start_history() {
     error ? spdlog::error("{}", sentence) : spdlog::info("{}", sentence);
   };
   history_ = std::make_unique<HistoryThread>(env, options, journal(), std::move(hooks),
-                                             config_.state_dir + "/history-deaths");
+                                             config_.state_dir + "/history-crash-count");
   history_->keep_free(config_.keep_free);
   const bool exists = env.exists(options.repository);
   if (on_one_file_system(config_.journal_dir, exists ? options.repository : config_.state_dir)) {
@@ -404,52 +407,53 @@ void Daemon::start_history() {
 void Daemon::add_control_commands() {
   Control& control = server_->control();
   control.add("vxs-history",
-              {.parameters = "<number>|pin <name> <commit>|unpin <name>|redact <pattern>",
+              {.parameters = "status <id>|pin <name> <commit>|unpin <name>|redact <pattern>",
                .run = [this](ControlArgs args) { return order_history(history_.get(), args); }});
   add_log_commands(
       control, trace_, [this] { observer_.trace_changed(); }, stats_);
   control.add_status([this](std::string& text) {
-    text += fmt::format("version: {}\npid: {}\nboot: {}\nstart: {}\n", kVersion, process_id(),
-                        boot_id(), start_number());
-    text += fmt::format("state-dir: {}\njournal-dir: {}\njournal-budget: {}\ndurability: {}\n",
+    text += fmt::format("version: {}\npid: {}\nboot-id: {}\nrestarts: {}\n", kVersion, process_id(),
+                        boot_id(), start_number() - 1);
+    text += fmt::format("state-dir: {}\njournal-dir: {}\njournal-limit-bytes: {}\ndurability: {}\n",
                         config_.state_dir, config_.journal_dir, config_.journal_budget_bytes,
                         config::durability_word(config_.durability));
     const bool supervised = supervisor_ != nullptr && supervisor_->connected();
+    text += fmt::format("supervisor: {}\n", supervised                 ? "running"
+                                            : config_.keep_connections ? "none"
+                                                                       : "disabled");
+    if (supervised) text += fmt::format("supervisor-pid: {}\n", supervisor_->supervisor_pid());
     text +=
-        fmt::format("supervisor: {}\n", supervised ? std::to_string(supervisor_->supervisor_pid())
-                                        : config_.keep_connections ? "none"
-                                                                   : "not wanted");
-    text += fmt::format("stopped-by-quota: {}\n", named(stopped_by_quota(server_->accounts())));
+        fmt::format("quota-exceeded-domains: {}\n", named(stopped_by_quota(server_->accounts())));
     if (rings_) {
       text += ring_status(*rings_, server_->lifecycle(), domains_);
       text += ring_slot_status(sessions_->area());
     }
-    if (grant_) text += fmt::format("grant-left-ms: {}\n", grant_->left_us() / 1000);
+    if (grant_) text += fmt::format("lease-remaining-ms: {}\n", grant_->left_us() / 1000);
     text += fmt::format("trace: {}\ntrace-lines-lost: {}\n",
                         trace_.is_open() ? trace_.file() : "off", trace_.lost_lines());
     const auto poison = poison_.kept();
-    text += fmt::format("poison-bundles: {}\n", poison.size());
-    if (!poison.empty()) text += fmt::format("poison-newest: {}\n", poison.back());
+    text += fmt::format("poison-requests: {}\n", poison.size());
+    if (!poison.empty()) text += fmt::format("poison-request-file: {}\n", poison.back());
     if (!history_) {
-      text += config_.history ? "history: cannot be written\n" : "history: off\n";
+      text += config_.history ? "history: unavailable\n" : "history: off\n";
       return;
     }
     history_->publish_soon();  // a client that asks for the status may be waiting for history
     const auto stats = history_->stats();
     text += fmt::format(
         "history: {}\nhistory-repository: {}\nhistory-seq: {}\nhistory-lag: {}\n"
-        "history-commits: {}\nhistory-packs: {}\nhistory-beyond-share: {}\n",
-        history_->off()       ? "ended the daemon and is off"
-        : history_->resting() ? "resting"
+        "history-commits: {}\nhistory-packs: {}\nhistory-over-quota-domains: {}\n",
+        history_->off()       ? "crashed"
+        : history_->resting() ? "suspended"
         : history_->failing() ? "failing"
                               : "ok",
         config_.history_dir(), history_->durable_seq(),
         journal().last_seq() - std::min(journal().last_seq(), history_->durable_seq()),
         stats.commits, stats.packs, named(stats.beyond_share));
-    text += fmt::format("history-keeps-free: {}\n",
+    text += fmt::format("history-min-free-bytes: {}\n",
                         config_.keep_free.bytes(directories_.env().space(config_.history_dir())));
     if (stats.to_redact_bytes != 0) {
-      text += fmt::format("history-redacted-bytes: {}\nhistory-to-redact-bytes: {}\n",
+      text += fmt::format("history-redact-written-bytes: {}\nhistory-redact-total-bytes: {}\n",
                           stats.redacted_bytes, stats.to_redact_bytes);
     }
   });

@@ -1,4 +1,5 @@
-// What a restart makes of the domains in the state: whose ring is served again, and who is gone.
+// Lifecycle methods for recovery after a restart: they resume the rings of the domains that are
+// still running, and identify the domains that died.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,8 +13,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// The life of `domid` that its home in the tree is about; 0: none. Toolstacks name the domain
-/// there, as the owner or as a reader.
+/// Returns the incarnation of `domid` in the permission list of /local/domain/<domid>, or 0 if
+/// there is none. Toolstacks list the domain there as either the owner or a reader.
 Incarnation life_in_home(const store::Tree& tree, DomId domid) {
   const store::Node* const home = tree.find(fmt::format("/local/domain/{}", domid));
   if (home == nullptr) return 0;
@@ -38,11 +39,11 @@ void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach
   if (!domains_.sockets_privileged()) {
     attach_served_[domains_.control_domid()] = [this] { return attach_control(); };
     recover_served(domains_.control_domid(),
-                   "nobody may introduce a guest or change a quota; --event says its port");
+                   "guests cannot be introduced and quotas cannot be changed; check the port given "
+                   "with --event");
   }
   if (attach_own) attach_served_[domains_.store_domid()] = attach_own;
-  recover_served(domains_.store_domid(),
-                 "this daemon runs there, and its kernel has no access to the store");
+  recover_served(domains_.store_domid(), "the store domain's own kernel cannot use Xenstore");
 
   for (const DomId domid : domains_.ids()) {
     if (domains_.served_always(domid)) continue;
@@ -54,11 +55,12 @@ void Lifecycle::recover(std::span<const DomainInfo> now, const AttachOwn& attach
                  (domain.incarnation != 0 || domains_.permanent(domid));
     if (lives) lives = domain.introduced ? serve_again(domid) : confirm_identity(*info);
     if (!lives) {
-      server_.observer().info(
-          fmt::format("domain {} is not what it was before the restart: cleaning up", domid));
+      server_.observer().info(fmt::format(
+          "dom{} was destroyed or replaced while the daemon was down; cleaning up", domid));
       dead_.insert(domid);
     } else if (domain.shutdown_seen) {
-      // The state has no reason. Assume the only one after which a ring must be preserved.
+      // The shutdown reason is not part of the recovered state. Assume a suspend, the only reason
+      // after which the ring must be preserved.
       shutdown_reasons_[domid] = kShutdownSuspend;
     }
   }
@@ -75,7 +77,7 @@ void Lifecycle::know_again(std::span<const DomainInfo> now) {
     }
     const store::ToolstackNodes nodes = store::read_toolstack_nodes(tree, info.domid);
     const Incarnation life = life_in_home(tree, info.domid);
-    // An inherited channel is no proof here: the tree may be older than the domain.
+    // An inherited event channel proves nothing here, because the tree may predate the domain.
     if (nodes.handle != info.handle || life == 0) continue;
     if (rings_.was_replaced(info.domid, nodes.port)) continue;
     ++count;
@@ -94,13 +96,11 @@ void Lifecycle::know_again(std::span<const DomainInfo> now) {
   }
   if (count == 0) return;
   server_.observer().warn(fmt::format(
-      "running domains that the state does not know, as after the loss of the journal: {}. Their "
-      "nodes name the handles that Xen has, so they keep what they own, and their rings are "
-      "served. "
-      "The watches that they had set are lost, and so are those of this host's kernel: a guest "
-      "hears of changes again once it was migrated, restored or rebooted, the kernel once the host "
-      "was rebooted",
-      count));
+      "adopted {} running domain{} missing from the recovered state (the journal may have been "
+      "lost). Domains whose handle matches the tree keep their nodes and rings, but their watches "
+      "and those of the host kernel are lost. To restore the watches, migrate, restore or reboot "
+      "each guest, and reboot the host",
+      count, count == 1 ? "" : "s"));
 }
 
 const NodeIndex& Lifecycle::nodes() {
@@ -109,7 +109,8 @@ const NodeIndex& Lifecycle::nodes() {
 }
 
 bool Lifecycle::build_index() {
-  // A few milliseconds, and a minute at most in all.
+  // Each call takes a few milliseconds. The batch grows with the tree, so that the whole index is
+  // built within a minute.
   constexpr std::size_t kNodes = 4096;
   constexpr std::size_t kTurns = 64;
   const store::Tree& head = server_.head().tree();
@@ -152,17 +153,17 @@ Lifecycle::Reattached Lifecycle::reattach(DomId domid) {
 bool Lifecycle::serve_again(DomId domid) {
   const Reattached result = reattach(domid);
   if (result != Reattached::kNotYet) return result == Reattached::kYes;
-  server_.observer().error(
-      fmt::format("domain {} cannot use the store: its ring could not be attached again; this is "
-                  "tried again every second, and `xl` may introduce it anew",
-                  domid));
+  server_.observer().error(fmt::format(
+      "cannot reattach the ring of dom{}, so it cannot use Xenstore; retrying every second. "
+      "The toolstack can also introduce the domain again",
+      domid));
   keep_waiting(domid);
   return true;
 }
 
 void Lifecycle::keep_waiting(DomId domid) {
   unattached_.insert(domid);
-  if (!domains_.find(domid)->introduced) return;  // a host ring that was never served
+  if (!domains_.find(domid)->introduced) return;  // a host ring that has never been served
   Connection& connection = open_connection(domid, Rings::Begin::kResumed);
   connection.unattached = true;
   rings_.keep_waiting(domid, connection);
@@ -192,7 +193,8 @@ void Lifecycle::attach_waiting() {
   drop_unclaimed_channels();
 }
 
-/// What it was bound to last, else what INTRODUCE would bind.
+/// Attaches the control domain's ring on its last recorded port. If that fails, chooses the port as
+/// INTRODUCE would.
 HypervisorResult<Port> Lifecycle::attach_control() {
   const DomId control = domains_.control_domid();
   const Domain& domain = *domains_.find(control);
@@ -214,8 +216,7 @@ void Lifecycle::recover_served(DomId domid, std::string_view cannot) {
     return;
   }
   server_.observer().error(
-      fmt::format("the ring of domain {} cannot be served ({}), which is tried again every second: "
-                  "{}",
+      fmt::format("cannot attach the ring of dom{}: {}; retrying every second. Until then, {}",
                   domid, std::strerror(port.error()), cannot));
   keep_waiting(domid);
 }

@@ -14,15 +14,15 @@ process::StartResult<std::unique_ptr<Grant>> Grant::connect(const std::string& r
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) {
-    return process::start_error("the name of the replicator's socket is too long: " + path);
+    return process::start_error("cannot connect to " + path + ": socket path is too long");
   }
   std::memcpy(address.sun_path, path.c_str(), path.size() + 1);
   process::Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (!socket ||
       ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
     return process::start_error(
-        "--durability quorum needs vxenstored-replicate, which starts the daemon itself; no "
-        "replicator listens at " +
+        "--durability quorum requires the daemon to be started by `vxenstored-replicate serve`: "
+        "cannot connect to " +
             path,
         errno);
   }
@@ -35,9 +35,11 @@ tl::expected<void, std::string> Grant::receive() {
     const ssize_t size = ::recv(socket_.get(), &message, sizeof message, MSG_TRUNC);
     if (size < 0 && errno == EINTR) continue;
     if (size < 0 && errno == EAGAIN) return {};
-    if (size <= 0) return tl::unexpected(std::string("the replicator is gone"));
+    if (size <= 0)
+      return tl::unexpected(std::string("lost the connection to vxenstored-replicate"));
     if (size != sizeof message) {
-      return tl::unexpected(std::string("the replicator sent what is no grant"));
+      return tl::unexpected(
+          std::string("received an invalid lease message from vxenstored-replicate"));
     }
     seq_ = message.seq;
     until_us_ = message.until_us;
@@ -53,7 +55,8 @@ std::int64_t Grant::left_us() const noexcept {
 void Grant::ask_for(Seq last_seq) noexcept {
   if (asked_ == last_seq) return;
   asked_ = last_seq;
-  // A replicator whose socket is full has something to read, and then looks at the journal.
+  // A full socket is harmless: the replicator then has unread messages, and checks the journal
+  // after reading them.
   (void)::send(socket_.get(), &last_seq, sizeof last_seq, MSG_NOSIGNAL);
 }
 

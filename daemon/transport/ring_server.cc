@@ -12,27 +12,29 @@
 namespace vxs::daemon {
 namespace {
 
-/// Turns of a ring that is alone with its backlog; the more are busy, the fewer each gets.
+/// Request budget that is divided among the rings in the backlog to size each turn.
 constexpr std::size_t kMostTurns = 16;
-/// Rings that have their turn in one pass.
+/// Maximum number of rings that get a turn in one loop iteration.
 constexpr std::size_t kRingsPerPass = 8;
-/// And no further one begins after so long: a guest's request may take twice as long.
+/// Time slice for rings in one loop iteration. No new turn starts after it has elapsed, although a
+/// single guest request may take twice as long.
 constexpr std::int64_t kPassUs = 200;
-/// Pending ports taken in one pass: a storm of signals must not hold up those who have requests.
+/// Maximum number of pending ports read per loop iteration, so that an event storm cannot delay
+/// guests that have requests.
 constexpr int kEventsPerPass = 64;
-/// A27: every ring is looked at once in kScanTicks ticks, 20 s, whatever its events say.
+/// Every ring is checked once per kScanTicks ticks (20 s), even without a notification (A27).
 constexpr std::int64_t kScanTickUs = 1'000'000;
 constexpr std::size_t kScanTicks = 20;
 
-/// A ring whose guest may go on without a signal is looked at after 0.25 ms, and then, while
-/// nothing moves, after twice as long each time, up to about a second.
+/// A ring whose guest may make progress without signalling is first polled after 0.25 ms. The
+/// interval doubles after each poll without progress, up to about one second.
 constexpr std::int64_t kFirstLookUs = 250;
 constexpr unsigned kMaxDoublings = 12;
 
-/// Whether an error of bind_interdomain() means that the domain has no such unbound port.
+/// Returns whether an error from bind_interdomain() means that the domain has no such unbound port.
 bool is_missing_port(int code) { return code == EINVAL || code == ESRCH || code == ENOENT; }
 
-/// Whether any of the fields that a daemon writes is set.
+/// Returns whether any of the page fields that a daemon writes is non-zero.
 bool was_served(protocol::RingPageView page) {
   return page.features() != 0 || page.load(protocol::kRingReqCons) != 0 ||
          page.load(protocol::kRingRspProd) != 0;
@@ -68,11 +70,11 @@ HypervisorResult<void> RingServer::watch_domains(std::function<void()> changed) 
   if (!port) return tl::unexpected(port.error());
   virq_ = *port;
   domains_changed_ = std::move(changed);
-  domains_changed_();  // an event of before the binding went nowhere
+  domains_changed_();  // events raised before the VIRQ was bound are lost
   return {};
 }
 
-// --- rings come and go -------------------------------------------------------
+// --- attaching and detaching -------------------------------------------------
 
 Ring* RingServer::find(DomId domid) const {
   const auto found = rings_.find(domid);
@@ -101,19 +103,20 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
   if (!waiting_.contains(domid) &&
       !sessions.has_room_for(domid, server_->domains().served_always(domid))) {
     const SessionArea& area = sessions.area();
-    warn(domid, fmt::format("cannot attach its ring: no free connection slot ({} rings of at most "
-                            "{}, {} socket clients, {} slots in total). hint: shut down or migrate "
-                            "a domain{}, then start this domain again",
-                            area.ring_count(), area.ring_limit(),
-                            area.open_count() - area.ring_count(), area.slot_count(),
-                            area.ring_count() < area.ring_limit() ? " or close clients" : ""));
+    warn(domid,
+         fmt::format("cannot attach its ring: no free connection slot ({} of {} ring slots in use, "
+                     "socket clients: {}, total slots: {}). hint: shut down or migrate "
+                     "a domain{}, then start this domain again",
+                     area.ring_count(), area.ring_limit(), area.open_count() - area.ring_count(),
+                     area.slot_count(),
+                     area.ring_count() < area.ring_limit() ? " or close clients" : ""));
     record_attach_failure(domid, "no free connection slot");
     return tl::unexpected(AttachError{.code = ENOSPC});
   }
   auto page = hypervisor_.map_ring(domid);
   if (!page) {
-    warn(domid,
-         fmt::format("the ring page (grant 1) cannot be mapped: {}", std::strerror(page.error())));
+    warn(domid, fmt::format("cannot map the ring page (grant reference 1): {}",
+                            std::strerror(page.error())));
     record_attach_failure(domid,
                           fmt::format("cannot map the ring page: {}", std::strerror(page.error())));
     return tl::unexpected(AttachError{.code = page.error()});
@@ -124,22 +127,23 @@ tl::expected<Port, AttachError> RingServer::attach(DomId domid, Port remote_port
   }
   const auto bound = add(domid, std::move(*page), remote_port);
   if (!bound) {
-    warn(domid, fmt::format("event channel {} cannot be bound: {}", remote_port,
+    warn(domid, fmt::format("cannot bind event channel {}: {}", remote_port,
                             std::strerror(bound.error())));
     return tl::unexpected(AttachError{.code = bound.error()});
   }
   return *bound;
 }
 
-// A new domain has a zeroed page or none yet, whereas a soft reset preserves the page. Neither sign
-// suffices alone: a guest may clear its page, and a soft reset closes all ports.
+// A new domain has a zeroed page or no page yet, whereas a soft reset preserves the page. Neither
+// the page nor the port is sufficient evidence alone: a guest may clear its page, and a soft reset
+// closes all ports.
 bool RingServer::was_replaced(DomId domid, Port remote_port) {
   using State = InheritedChannel::State;
   const State channel = hypervisor_.inherited_channel(domid).state;
   if (channel == State::kConnected) return false;
   if (const auto page = hypervisor_.map_ring(domid)) {
     if (was_served(protocol::RingPageView((*page)->bytes()))) return false;
-    // A graceful stop publishes the features again, so the guest has not merely cleared them.
+    // A clean shutdown republishes the features, so the guest cannot merely have cleared them.
     const auto waiting = waiting_.find(domid);
     const bool saved_with_features =
         waiting == waiting_.end()
@@ -148,7 +152,7 @@ bool RingServer::was_replaced(DomId domid, Port remote_port) {
                   (waiting->second.session->slot().peer().features & kFeatureReconnect) != 0;
     if (saved_with_features) return true;
   } else if (page.error() != EINVAL) {
-    return false;  // the grant may exist: the failure is ours
+    return false;  // a local failure; the grant may still exist
   }
   if (channel == State::kClosed) return true;
   if (remote_port == 0) return false;
@@ -181,10 +185,10 @@ void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
   const auto anew = open_session(*ring, begin);
   if (!anew) {
     ring->connection = nullptr;
-    record_attach_failure(domid, "out of memory for its session");
+    record_attach_failure(domid, "cannot create a session: out of memory");
     warn(domid,
-         "no memory for its session: it cannot use the store until it is released and introduced "
-         "again");
+         "cannot create a session: out of memory; the domain cannot use Xenstore until it is "
+         "released and reintroduced");
     return;
   }
   by_connection_.insert_or_assign(&connection, ring);
@@ -196,12 +200,12 @@ void RingServer::serve(DomId domid, Connection& connection, Begin begin) {
   if (*anew) {
     begin_anew(*ring);
   } else {
-    // The guest was told that nobody listens to it any more; that stays true (A17).
+    // If the page already reports a ring violation to the guest, keep the ring disabled (A17).
     const auto error = static_cast<RingError>(page.error());
     const bool told = connection.has_feature(kFeatureError) &&
                       (error == RingError::kIndex || error == RingError::kProtocol);
     if (told) server_->freeze(connection);
-    // A daemon killed between pending and unmask left it masked.
+    // The port is still masked if the previous daemon crashed between reading and unmasking it.
     ring->masked = true;
     if (resumed_) resume(*ring);
   }
@@ -217,10 +221,10 @@ void RingServer::begin_anew(Ring& ring) {
   ring.reset_streams();
   VXS_CRASH_POINT("ring-reset-page");
   if (page.error() != 0) page.set_error(0);
-  // From here on a restart does not repeat it.
+  // After this store, a restart no longer repeats the reset.
   ring.session->slot().set_ring_begun(server_->journal().last_seq());
   VXS_CRASH_POINT("ring-reset-begun");
-  // Last: the guest goes on when it sees it (A20, A21).
+  // This must come last, because the guest resumes as soon as it sees the change (A20, A21).
   if (page.connection() == protocol::kRingReconnect) page.set_connection(protocol::kRingConnected);
 }
 
@@ -237,8 +241,8 @@ void RingServer::reintroduce(DomId domid, Port remote_port) {
     ring->port = *port;
     by_port_.insert_or_assign(*port, ring);
   } else {
-    warn(domid, fmt::format("event channel {} cannot be bound: {}; its ring is looked at every "
-                            "{} s until it is introduced again",
+    warn(domid, fmt::format("cannot bind event channel {}: {}; polling the ring every {} s until "
+                            "the domain is reintroduced",
                             remote_port, std::strerror(port.error()), kScanTicks));
   }
   ring->page().set_features(ring->page().features() | ring->connection->peer().features);
@@ -292,7 +296,7 @@ bool RingServer::take_event() {
     return true;
   }
   const auto found = by_port_.find(*port);
-  if (found == by_port_.end()) return true;  // unbound since, or not attached yet
+  if (found == by_port_.end()) return true;  // already unbound, or not attached yet
   VXS_CRASH_POINT("event-pending");
   found->second->masked = true;
   queue(*found->second);
@@ -308,7 +312,7 @@ void RingServer::on_events() {
 
 bool RingServer::domain_exception_pending() {
   if (!virq_) return true;
-  // This terminates, because a ring's port stays masked once it has been read.
+  // This loop terminates because a ring's port stays masked once it has been read.
   while (!virq_taken_ && take_event()) {
   }
   if (virq_taken_) virq_due_.enable_after(0);
@@ -355,7 +359,7 @@ void RingServer::serve_backlog() {
   const std::size_t most = std::min(backlog_.size(), kRingsPerPass);
   for (std::size_t served = 0; served < most && !backlog_.empty() && now < until; ++served) {
     Ring& ring = *backlog_.begin()->second;
-    if (served > 0 && ring.is_slow) break;  // the others get their replies first
+    if (served > 0 && ring.is_slow) break;  // send the other rings' replies first
     backlog_.erase(backlog_.begin());
     ring.queued = false;
     least_used_us_ = ring.used_us;
@@ -363,7 +367,7 @@ void RingServer::serve_backlog() {
     const std::int64_t begun = std::exchange(now, server_->clock().monotonic_us());
     ring.used_us += std::max<std::int64_t>(now - begun, 1);
     ring.is_slow = now - begun >= kPassUs / 2 || (ring.open() && ring.connection->ends_long);
-    if (ring.open()) finish_turn(ring);  // else its own request ended it
+    if (ring.open()) finish_turn(ring);  // a request may have detached its own ring
   }
 }
 
@@ -385,10 +389,10 @@ void RingServer::read(Ring& ring, std::size_t budget, std::int64_t until_us) {
     note_touched(ring);
     switch (input) {
       case RingInput::kBadIndex:
-        freeze(ring, {RingError::kIndex, "its request indices are impossible"});
+        freeze(ring, {RingError::kIndex, "invalid request indices"});
         return;
       case RingInput::kTooLong:
-        freeze(ring, {RingError::kProtocol, "it sent a message longer than 4096 bytes"});
+        freeze(ring, {RingError::kProtocol, "request payload exceeds 4096 bytes"});
         return;
       case RingInput::kNeedMore:
         if (!ring.has_input()) return;
@@ -412,12 +416,12 @@ void RingServer::write(Ring& ring) {
   ring.session->output_sent();
   note_touched(ring);
   if (output == RingOutput::kBadIndex) {
-    freeze(ring, {RingError::kIndex, "its reply indices are impossible"});
+    freeze(ring, {RingError::kIndex, "invalid reply indices"});
   } else if (output == RingOutput::kMore) {
     queue(ring);
   } else if (connection.is_closing() && connection.outbox.empty() &&
              !connection.outbox.has_deferred_reply()) {
-    freeze(ring, {RingError::kProtocol, "it cannot go on"});
+    freeze(ring, {RingError::kProtocol, "unrecoverable connection error"});
   }
 }
 
@@ -451,7 +455,7 @@ void RingServer::expect_no_more(Ring& ring) {
 void RingServer::hurry() {
   if (expected_.empty()) return;
   const std::int64_t next = expected_.begin()->first;
-  if (hurry_at_us_ && *hurry_at_us_ <= next) return;  // it comes, maybe for nothing
+  if (hurry_at_us_ && *hurry_at_us_ <= next) return;  // the timer is already armed early enough
   hurry_at_us_ = next;
   hurry_.enable_after(std::max<std::int64_t>(next - server_->clock().monotonic_us(), 0));
 }
@@ -467,7 +471,7 @@ void RingServer::look_at_expected() {
   hurry();
 }
 
-// --- beginning anew, and the end ---------------------------------------------
+// --- reconnection, outages and handover --------------------------------------
 
 bool RingServer::asks_to_reconnect(const Ring& ring) const {
   return ring.connection->has_feature(kFeatureReconnect) &&
@@ -493,9 +497,8 @@ void RingServer::freeze(Ring& ring, const Offence& offence) {
       .frozen = true, .since_us = server_->clock().wall_us(), .cause = std::string(offence.what)};
   ring.session->begin_anew(*server_);
   notify(ring);
-  warn(ring.domid(),
-       fmt::format("{}: its ring is not served until it connects or is introduced again",
-                   offence.what));
+  warn(ring.domid(), fmt::format("{}; ring disabled until the domain reconnects or is reintroduced",
+                                 offence.what));
 }
 
 void RingServer::record_attach_failure(DomId domid, std::string cause) {
@@ -509,11 +512,11 @@ std::optional<RingServer::Outage> RingServer::outage(DomId domid) const {
   const bool attached = ring != nullptr && ring->connection != nullptr;
   if (attached && !ring->connection->is_frozen()) return std::nullopt;
   if (const auto known = outages_.find(domid); known != outages_.end()) return known->second;
-  // The failure happened in a previous process.
+  // The failure occurred in a previous process.
   return Outage{.frozen = attached,
                 .since_us = started_us_,
                 .cause = attached ? "protocol violation before the daemon last restarted"
-                                  : "its event channel is unknown"};
+                                  : "unknown event channel"};
 }
 
 std::vector<store::migration::LiveConnection> RingServer::hand_over(std::uint32_t features) {
@@ -542,7 +545,7 @@ void RingServer::flush() {
   for (const Connection* connection : dirty_) {
     const auto found = by_connection_.find(connection);
     if (found == by_connection_.end()) {
-      // Publishing makes the events of an unattached ring survive this process.
+      // Publish the events of an unattached ring so that they survive a restart.
       const auto waiting = waiting_.find(connection->caller().domid);
       if (waiting != waiting_.end()) waiting->second.session->publish(*server_);
       continue;
@@ -572,7 +575,7 @@ void RingServer::notify(Ring& ring) {
 
 void RingServer::warn(DomId domid, std::string_view sentence) {
   const auto line = limiter_.line(domid, logging::RateLimiter::at(server_->clock().monotonic_us()),
-                                  fmt::format("domain {}: {}", domid, sentence));
+                                  fmt::format("dom{}: {}", domid, sentence));
   if (line) server_->observer().warn(*line);
 }
 

@@ -6,6 +6,7 @@ vxs_library(vxs_history
     commit_window.cc
     conflict_ring.cc
     deed.cc
+    device_name.cc
     domain_life.cc
     fold_rate.cc
     history_lives.cc
@@ -17,6 +18,7 @@ vxs_library(vxs_history
     guest_share.cc
     index_keeper.cc
     index_part.cc
+    layout_version.cc
     meta_text.cc
     newest_seq.cc
     object_id.cc

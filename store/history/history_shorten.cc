@@ -1,5 +1,5 @@
-// What becomes of an epoch above the size, as an earlier version leaves it: its newest part is
-// copied, and takes its place.
+// Truncates an epoch that is too large after the size limit was set or lowered: its newest commits
+// are copied, and the copy replaces the epoch.
 #include <sstream>
 
 #include "store/history/epoch_copy.hh"
@@ -11,7 +11,7 @@ namespace vxs::store {
 namespace {
 
 /// In vxenstored/ while the copy takes the epoch's place: "SEQ COMMIT".
-constexpr std::string_view kShortened = "shortened";
+constexpr std::string_view kShortened = "truncate-state";
 /// So many commits each time.
 constexpr std::size_t kCopiedPerStep = 1000;
 
@@ -55,9 +55,10 @@ HistoryResult<void> HistoryWriter::begin_to_shorten(Seq epoch, double share) {
 
 HistoryResult<void> HistoryWriter::give_up_shortening(const HistoryError& error) {
   if (error.kind != HistoryError::Kind::kDamaged) return tl::unexpected(error);
-  later_error_ = HistoryError{
-      HistoryError::Kind::kDamaged, 0,
-      "and the single commits up to Seq " + std::to_string(shortened_) + " went: " + error.message};
+  later_error_ =
+      HistoryError{HistoryError::Kind::kDamaged, 0,
+                   "cannot truncate the epoch that ends at #" + std::to_string(shortened_) +
+                       ", so all of its individual commits were deleted: " + error.message};
   copy_.reset();
   return drop_epoch(shortened_);
 }

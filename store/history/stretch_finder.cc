@@ -10,7 +10,7 @@ namespace {
 
 /// Each line stands on those before it, and goes before they do. Then come main, which stands on
 /// all of them, and pins, on which nothing stands.
-constexpr std::array<std::string_view, 3> kLinesBelow{"hours ", "minutes ", kEpoch};
+constexpr std::array<std::string_view, 3> kLinesBelow{kHourRollup, kMinuteRollup, kEpoch};
 
 std::size_t rank_of(std::string_view stretch) noexcept {
   const auto line = std::ranges::find_if(
@@ -27,7 +27,8 @@ HistoryResult<void> StretchFinder::look_again() {
     auto stretch = std::ranges::find(stretches_, name, &Stretch::name);
     if (stretch == stretches_.end()) {
       git_odb* made = nullptr;
-      if (git_odb_new(&made) != 0) return damaged(git_last_message());
+      if (git_odb_new(&made) != 0)
+        return damaged(std::string("cannot create object database: ") + git_last_message());
       stretch = stretches_.insert(stretch, {name, GitOdb(made)});
     }
     const std::string index = files_.path() + "/objects/pack/" + pack + ".idx";

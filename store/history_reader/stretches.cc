@@ -47,8 +47,8 @@ double a_day(std::uint64_t bytes, std::int64_t seconds) {
   return seconds < kShortest ? 0 : static_cast<double>(bytes) * kDay / static_cast<double>(seconds);
 }
 
-/// Of the stretches "minutes 0" and "minutes 1234" the newer one is written anew from half of the
-/// other.
+/// Of the stretches "rollup/1m 0" and "rollup/1m 1234" the newer one is written anew from half of
+/// the other.
 LineSize measure_line(const std::map<std::string, std::uint64_t>& stretches, const Times& times,
                       const std::string& name, std::int64_t now) {
   LineSize line;
@@ -67,7 +67,7 @@ LineSize measure_line(const std::map<std::string, std::uint64_t>& stretches, con
 LineSize measure_changes(const std::map<std::string, std::uint64_t>& stretches,
                          const Times& times) {
   LineSize line;
-  bool is_known = true;  // an earlier version did not write it down
+  bool is_known = true;  // false for packs that were fetched from another host
   for (const auto& [stretch, bytes] : stretches) {
     if (!stretch.empty() && !stretch.starts_with(kEpoch)) continue;
     line.bytes += bytes;
@@ -97,17 +97,17 @@ ReadResult<std::optional<std::int64_t>> end_of_oldest_epoch(const Repository& re
 ReadResult<HistorySize> measure_history(const Repository& repository, std::int64_t now) {
   const std::string& path = repository.path();
   if (!std::filesystem::exists(path + "/vxenstored")) {
-    return not_found(fmt::format(
-        "{} is a copy: only the repository that a daemon writes knows what its parts take", path));
+    return not_found(
+        fmt::format("cannot report retention for {}: it is a clone, and only the daemon's own "
+                    "repository records disk usage",
+                    path));
   }
   const auto stretches = bytes_of_stretches(path);
   const Times times = parse_stretch_times(
       read_text(path + "/vxenstored/" + std::string(StretchTimes::kFile)).value_or(""));
   HistorySize size{.changes = measure_changes(stretches, times),
-                   .minutes = measure_line(stretches, times, "minutes", now),
-                   .hours = measure_line(stretches, times, "hours", now)};
-  // Of an earlier version's the hours were made of all minutes, and those of all changes.
-  if (!size.minutes.since) size.minutes.since = size.hours.since;
+                   .minutes = measure_line(stretches, times, std::string(kMinuteRollup), now),
+                   .hours = measure_line(stretches, times, std::string(kHourRollup), now)};
   if (!size.changes.since) {
     const auto end = end_of_oldest_epoch(repository);
     if (!end) return tl::make_unexpected(end.error());

@@ -45,7 +45,7 @@ struct JournalOptions {
   std::uint64_t segment_bytes = 16u << 20;
   std::uint64_t budget_bytes = 256u << 20;  ///< all segments together
   std::string boot_id;  ///< names the boot; segments of another boot are history, not state
-  bool keep_after_reboot = true;  ///< --after-reboot keep|empty
+  bool keep_after_reboot = true;  ///< --on-reboot restore|reset
   /// Not 0: ignore the state in the directory and begin with an empty one, as after a reboot. New
   /// records get numbers above this one, and above all that are found.
   Seq begin_above = 0;
@@ -124,10 +124,20 @@ struct RecoveryReport {
 
 /// Why a journal cannot be opened. kDamaged: records that were safe are damaged.
 struct JournalError {
-  enum class Kind : std::uint8_t { kIo, kDamaged, kNewerVersion } kind = Kind::kIo;
+  enum class Kind : std::uint8_t { kIo, kDamaged, kUnsupportedVersion } kind = Kind::kIo;
   int code = 0;         ///< errno for kIo
   std::string message;  ///< says file, offset, what is wrong and what to do
 };
+/// Returns the error for a journal or checkpoint file written by an incompatible vxenstored.
+[[nodiscard]] inline tl::unexpected<JournalError> unsupported_format(const std::string& path,
+                                                                     const std::string& cause) {
+  return tl::unexpected(JournalError{
+      JournalError::Kind::kUnsupportedVersion, 0,
+      "cannot read " + path + ": " + cause +
+          ". The file is unchanged. Run the vxenstored version that wrote it, or save the state "
+          "with that version's `vxs export`, move the journal directory away and run `vxs "
+          "import`"});
+}
 [[nodiscard]] inline tl::unexpected<JournalError> io_error(const IoError& error) {
   return tl::unexpected(JournalError{JournalError::Kind::kIo, error.code, error.what});
 }

@@ -114,7 +114,7 @@ std::string configured(const std::string& text) {
 /// A journal that a flood uses up. (Segments of the usual size would fill it from the start.)
 class SmallJournal : public History {
  protected:
-  SmallJournal() : History({"--config", configured("journal-budget-mib = 16\n")}) {}
+  SmallJournal() : History({"--config", configured("journal-max-size = '16M'\n")}) {}
 };
 
 TEST_F(History, ACommitFloodIsFoldedAndOthersAreServed) {
@@ -174,11 +174,11 @@ TEST_F(History, TransactionsLeftOpenDoNotPinOldTrees) {
         EXPECT_EQ(rm(toolstack(), directory), kOk);
       },
       64 * kMiB);
-  std::printf("  pinned %ld bytes\n", status(dom0(), "pinned-bytes"));
+  std::printf("  pinned %ld bytes\n", status(dom0(), "snapshot-bytes"));
   for (const std::uint32_t tx : open) {
     EXPECT_THAT(commit(bad(), tx), AnyOf(kOk, "!EAGAIN", "!ENOMEM"));
   }
-  EXPECT_EQ(status(dom0(), "pinned-bytes"), 0);
+  EXPECT_EQ(status(dom0(), "snapshot-bytes"), 0);
   ASSERT_EQ(rm(dom0(), "/tree"), kOk);
 }
 
@@ -248,10 +248,10 @@ class Share : public History {
  protected:
   static constexpr int kSixteenth = 16;
   Share()
-      : History({"--config", configured(kFloodSeconds != nullptr
-                                            ? ""
-                                            : "[history]\nguest-mib = 4\nguest-daily-mib = 6\n")}) {
-  }
+      : History({"--config",
+                 configured(kFloodSeconds != nullptr
+                                ? ""
+                                : "[history]\nguest-burst = '4M'\nguest-rate = '6M/day'\n")}) {}
 
   static std::string random_text(std::size_t size) {
     static std::mt19937_64 random{1};
@@ -335,15 +335,15 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   const std::string told = vxs("log --domain 0 " + home(kBad, "/control"));
   EXPECT_EQ(std::count(told.begin(), told.end(), '\n'), by_dom0) << told;
   EXPECT_TRUE(eventually([&] {
-    return vxs("at now read " + home(kBad, '/' + newest)) == "<left out>\n";
+    return vxs("at now read " + home(kBad, '/' + newest)) == "<omitted>\n";
   })) << "what it did until then is made up for: "
       << newest;
-  EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<left out>\n");
-  EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-beyond-share: dom2"));
+  EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");
+  EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-over-quota-domains: dom2"));
   const std::string log = daemon().output();
-  const std::size_t named = log.find("dom2 wrote more than its share");
+  const std::size_t named = log.find("dom2 exceeded its history quota");
   EXPECT_NE(named, std::string::npos);
-  EXPECT_EQ(log.find("dom2 wrote more than its share", named + 1), std::string::npos);
+  EXPECT_EQ(log.find("dom2 exceeded its history quota", named + 1), std::string::npos);
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
   EXPECT_THAT(vxs("fsck"), HasSubstr(": no problems found"));
 }
@@ -352,7 +352,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
 class Redacted : public History {
  protected:
   Redacted()
-      : History({"--after-reboot", "keep", "--config",
+      : History({"--on-reboot", "restore", "--config",
                  configured("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/pw']\n")}) {}
 };
 
@@ -395,7 +395,8 @@ TEST_F(Redacted, SecretsAreInNoObjectOfTheRepositoryAndLiveOnInCheckpoints) {
   reconnect_dom0();
   EXPECT_EQ(read(dom0(), "/keys/1/pw"), "");
   EXPECT_EQ(read(dom0(), "/keys/1/other"), "v");
-  const std::string missing = "history does not have the value of /local/domain/2/data/password";
+  const std::string missing =
+      "the history does not contain the value of /local/domain/2/data/password";
   EXPECT_TRUE(eventually([&] { return daemon().output().find(missing) != std::string::npos; }));
   ASSERT_EQ(rm(dom0(), "/keys"), kOk);
 }

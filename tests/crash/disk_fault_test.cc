@@ -147,12 +147,12 @@ TEST_P(DiskFault, JournalDiskFull_EnospcReadsGoOnResumesNothingLost) {
   for (int i = 0; i < 50; ++i) EXPECT_EQ(write_next(), "ENOSPC");
   expect_acknowledged_is_there();
   EXPECT_EQ(status_value(*client_, "journal"), "failing");
-  EXPECT_TRUE(said("refusing writes with ENOSPC")) << daemon_->output();
+  EXPECT_TRUE(said("rejecting writes with ENOSPC")) << daemon_->output();
   const auto before = dump_store(*client_);
 
   mount_->empty();
   expect_writes_resume();
-  EXPECT_TRUE(said("writes are accepted again")) << daemon_->output();
+  EXPECT_TRUE(said("writes resumed")) << daemon_->output();
   expect_acknowledged_is_there();
   restart();
   expect_acknowledged_is_there();
@@ -203,11 +203,11 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtTheVeryFirstStart_TheInitialTreeComesWith
   EXPECT_EQ(perms("/tool/xenstored"), zstrings({"n0"}));
   ASSERT_NO_FATAL_FAILURE(expect_history_follows());
   const std::string log = git(daemon_->history_dir(), "log --reverse --format=%s main").out;
-  EXPECT_EQ(log.substr(0, log.find('\n')), "daemon: initial tree") << log;
+  EXPECT_EQ(log.substr(0, log.find('\n')), "daemon: create initial tree") << log;
   // The start before it: else the next one does not know that there was one.
-  const std::string starts = status_value(*client_, "start");
+  const std::string starts = status_value(*client_, "restarts");
   restart();
-  EXPECT_EQ(status_value(*client_, "start"), std::to_string(std::stoi(starts) + 1));
+  EXPECT_EQ(status_value(*client_, "restarts"), std::to_string(std::stoi(starts) + 1));
   EXPECT_EQ(perms("/tool/xenstored"), zstrings({"n0"}));
   expect_acknowledged_is_there();
 }
@@ -218,7 +218,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AStartFromTheHistoryServesReads) {
   ASSERT_NO_FATAL_FAILURE(leave_the_history_only());
   mount_->fill();
   restart();
-  EXPECT_TRUE(said("read-only for now")) << daemon_->output();
+  EXPECT_TRUE(said("read-only until the journal is writable again")) << daemon_->output();
   expect_acknowledged_is_there();
   EXPECT_EQ(write_next(), "ENOSPC");
   EXPECT_EQ(status_value(*client_, "journal"), "failing");
@@ -262,7 +262,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AHistoryOfAnotherTimeIsLeftAloneAndTheStat
     restart();
     EXPECT_EQ(dump_store(*client_).count("/fault/k20"), acknowledged_.count("/fault/k20"));
     expect_acknowledged_is_there();
-    EXPECT_NE(status_value(*client_, "history"), "cannot be written")
+    EXPECT_NE(status_value(*client_, "history"), "unavailable")
         << "the checkpoint lies on another disk";
     fail_with(DiskFaultKind::kNone);
     expect_writes_resume();
@@ -277,7 +277,7 @@ TEST_P(DiskFault, JournalDirectoryReadOnly_EioOnceTheSegmentIsFull_Resumes) {
   cover_ = std::make_unique<ReadOnlyCover>(daemon_->journal_dir());
   EXPECT_EQ(write_until_refused(), "EIO");
   expect_acknowledged_is_there();
-  EXPECT_TRUE(said("refusing writes with EIO")) << daemon_->output();
+  EXPECT_TRUE(said("rejecting writes with EIO")) << daemon_->output();
   cover_.reset();
   expect_writes_resume();
   restart();
@@ -316,9 +316,9 @@ TEST_P(HistoryFault, HistoryDiskFull_TheStoreGoesOnAndHistoryContinues) {
   mount_->fill();
   ASSERT_TRUE(support::eventually([&] {
     EXPECT_EQ(write_next(), "");
-    return status_value(*client_, "history") == "resting";
+    return status_value(*client_, "history") == "suspended";
   })) << daemon_->output();
-  EXPECT_TRUE(said("history rests")) << daemon_->output();
+  EXPECT_TRUE(said("history suspended")) << daemon_->output();
   // More than fits beside what is there.
   for (int i = 0; i < 2500; ++i) ASSERT_EQ(write_next(), "");
   expect_acknowledged_is_there();
@@ -356,7 +356,7 @@ TEST_P(HistoryFault, HistoryReadOnly_TheStoreGoesOnAndHistoryContinues) {
 TEST_P(HistoryFault, Bug_AFullBudgetIsFreedHoweverSmallItIs) {
   const support::TempDir place("/dev/shm");
   const std::string config = place.path() + "/vxenstored.toml";
-  std::ofstream(config) << "journal-budget-mib = 4\n";
+  std::ofstream(config) << "journal-max-size = '4M'\n";
   daemon_ = std::make_unique<VxenstoredProcess>(VxenstoredOptions{
       .args = {"--durability", GetParam(), "--config", config}, .parent_dir = "/dev/shm"});
   client_ = std::make_unique<WireClient>(daemon_->socket_path());

@@ -60,21 +60,22 @@ TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
   std::string output;
   EXPECT_TRUE(eventually([&] {
     output = supervisor.output();
-    return output.find("the request is kept in ") != std::string::npos;  // the last sentence
+    return output.find("poison request saved to ") != std::string::npos;  // the last sentence
   }));
   expect_deaths(supervisor, 2);
   EXPECT_NE(output.find("with EIO"), std::string::npos) << output;
   // What it was is kept for who looks into it.
   const std::string status = bystander.call(support::kControl, zstrings({"vxs-status"})).payload;
-  EXPECT_NE(status.find("poison-bundles: 1\npoison-newest: " + supervisor.state_dir() + "/poison/"),
+  EXPECT_NE(status.find("poison-requests: 1\npoison-request-file: " + supervisor.state_dir() +
+                        "/poison/"),
             std::string::npos)
       << status;
   for (const auto& entry :
        std::filesystem::directory_iterator(supervisor.state_dir() + "/poison")) {
     const std::string text = support::contents(entry.path());
     EXPECT_NE(text.find("payload: /c\\0here the planted"), std::string::npos) << text;
-    EXPECT_NE(text.find("died-of: a death of signal 6\n"), std::string::npos) << text;
-    EXPECT_NE(output.find("the request is kept in " + entry.path().string()), std::string::npos)
+    EXPECT_NE(text.find("crash-cause: a crash (signal 6)\n"), std::string::npos) << text;
+    EXPECT_NE(output.find("poison request saved to " + entry.path().string()), std::string::npos)
         << output;
   }
 }
@@ -121,7 +122,7 @@ TEST_F(KeptHistory, OfARecordThatKillsItTwiceThereIsAGapAndItGoesOn) {
   EXPECT_TRUE(says(client, "history-lag: 0\n")) << supervisor.output();
   EXPECT_TRUE(says(client, "history: ok\n")) << supervisor.output();
   EXPECT_EQ(deaths(supervisor), 2U) << supervisor.output();
-  const std::string gap = "in one commit only (writing them ended the daemon twice)";
+  const std::string gap = "as a single gap commit (writing these records crashed the daemon twice)";
   EXPECT_TRUE(eventually([&] { return supervisor.output().find(gap) != std::string::npos; }))
       << supervisor.output();
   EXPECT_EQ(client.call(support::kRead, zstrings({"/c"})).payload, "fine");
@@ -131,7 +132,7 @@ TEST_F(KeptHistory, ThatCannotGoOnIsOffUntilAnOrderlyStopAndTheDaemonServes) {
   SupervisedDaemon supervisor(options(true));
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kBug).error(), "");
-  EXPECT_TRUE(says(client, "history: ended the daemon and is off\n")) << supervisor.output();
+  EXPECT_TRUE(says(client, "history: crashed\n")) << supervisor.output();
   expect_deaths(supervisor, 3);
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "fine").error(), "");
   const auto status = supervisor.terminate();
@@ -159,7 +160,7 @@ TEST_F(KeptHistory, KillsFromOutsideMakeNoGap) {
     ASSERT_EQ(deaths(supervisor), i + 1) << supervisor.output();
   }
   EXPECT_TRUE(says(client, "history-lag: 0\n"));
-  EXPECT_EQ(supervisor.output().find("in one commit only"), std::string::npos)
+  EXPECT_EQ(supervisor.output().find("as a single gap commit"), std::string::npos)
       << supervisor.output();
 }
 #endif

@@ -248,7 +248,7 @@ TEST_P(Recovery, AfterLossOfHistory_TheJournalHasNotEverything_NewRootAndSaysWha
   EXPECT_EQ(difference(before, dump()), "");
   expect_it_goes_on(highest_generation(before));
   EXPECT_EQ(git(daemon_.history_dir(), "rev-list --max-parents=0 --count main").out, "1\n");
-  expect_said_since(mark, "history: Seq 1 to ");
+  expect_said_since(mark, "history: recorded #1..#");
 }
 
 TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAllEarlier) {
@@ -267,13 +267,13 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAl
       EXPECT_GT(node.generation, highest_generation(before)) << path;
     }
   }
-  expect_said_since(mark, "newest commit");
+  expect_said_since(mark, "latest commit");
   expect_it_goes_on(highest_generation(after));
   expect_still_on_main(head);
   // Numbers were left out, no records lost: the commit says so.
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
   EXPECT_NE(log.find("Reason: journal and checkpoints were lost"), std::string::npos);
-  EXPECT_NE(log.find("Changes: 0\n"), std::string::npos);
+  EXPECT_NE(log.find("Missing-Changes: 0\n"), std::string::npos);
   // And once more from what it has now.
   const auto again = dump();
   daemon_.restart();
@@ -319,7 +319,7 @@ TEST_P(Recovery, Bug_AStoreThatWasKeptWithoutHistoryIsNotReplacedByAnOlderOne) {
   }
   expect_still_on_main(head);
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
-  EXPECT_NE(log.find("Reason: history was off"), std::string::npos);
+  EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
   expect_it_goes_on(highest_generation(before));
   stop_cleanly();
   daemon_.restart();
@@ -346,7 +346,7 @@ TEST_P(Recovery, AHistoryOfAnotherTimeWithLowerNumbersGoesOnFromTheState) {
   EXPECT_EQ(difference(before, dump()), "");
   expect_it_goes_on(highest_generation(before));
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
-  EXPECT_NE(log.find("Reason: history was off"), std::string::npos);
+  EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
 }
 
 TEST_P(Recovery, AHistoryThatWasOffForAWhileHasWhatHappenedMeanwhile) {
@@ -414,13 +414,13 @@ TEST_P(Recovery, DamagedJournal_SaysWhatAStartWithoutItWouldHave) {
     daemon_.options().args.insert(daemon_.options().args.end(), more.begin(), more.end());
     const auto mark = daemon_.output().size();
     daemon_.restart();
-    expect_said_since(mark, "start again: " + sentence);
+    expect_said_since(mark, "restart: " + sentence);
   };
-  says({}, "the state then comes from the history");
-  says({"--after-reboot", "empty"},
-       "the store then begins empty, or with --after-reboot keep as the history has it");
+  says({}, "the state will be restored from the history");
+  says({"--on-reboot", "reset"},
+       "the store will start empty, or from the history with --on-reboot restore");
   says({"--history", "off"},
-       "the store then begins empty, for there is no history to take it from");
+       "the store will start empty because there is no history to restore it from");
   // And so it is.
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());

@@ -46,15 +46,15 @@ TEST(Questions, WhoChangedTheBridgeOfWeb1) {
 
 TEST(Questions, WhenDidVif0ConnectAndHowLongWasEachStep) {
   const std::string out = ask({"why", "web1", "vif 0"});
-  EXPECT_THAT(out, HasSubstr("vif 0: connected after "));
-  EXPECT_THAT(out, ContainsRegex("[0-9:.]+ +\\+[0-9.]+ m?s .*front Connected"));
+  EXPECT_THAT(out, HasSubstr("vif0: connected after "));
+  EXPECT_THAT(out, ContainsRegex("[0-9:.]+ +\\+[0-9.]+ m?s +frontend +Connected"));
 }
 
 TEST(Questions, WhyDidTheTransactionOfXenopsdFail) {
   const std::string out = ask({"conflicts"});
   EXPECT_THAT(out, HasSubstr("xenopsd"));
-  EXPECT_THAT(out, HasSubstr("READ /tool/pool/master was no longer true"));
-  EXPECT_THAT(out, HasSubstr("xl write /tool/pool/master host1→host2"));
+  EXPECT_THAT(out, HasSubstr("READ /tool/pool/master conflicts with #"));
+  EXPECT_THAT(out, HasSubstr("xl: write /tool/pool/master host1→host2"));
 }
 
 TEST(Questions, WhatDiffersBetweenAGoodAndABadStart) {
@@ -95,7 +95,7 @@ TEST(Questions, RestoreADeletedSubtreeWithItsPermissions) {
 TEST(Questions, WhoWritesMost) {
   const auto lines = lines_of(ask({"top"}));
   ASSERT_GT(lines.size(), 2U);
-  EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2/3 +web2:data/load$"));
+  EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2 \\(dom3\\) +web2:data/load$"));
   EXPECT_THAT(lines_of(ask({"top", "--by", "path"})).at(2), HasSubstr("web2:data/load"));
 }
 
@@ -110,28 +110,30 @@ TEST(Questions, WhatWasJustBeforeTheCrashAndWhenWasIt) {
 }
 
 TEST(Questions, WhyDidBridge1NotStart) {
-  EXPECT_THAT(ask({"why", "bridge1"}, 1), ContainsRegex("=> .*vmnet7"));
+  EXPECT_THAT(ask({"why", "bridge1"}, 1),
+              ContainsRegex("^bridge1 \\(dom4\\): vif0 did not connect: .*vmnet7.*\nStarted "));
 }
 
 TEST(Questions, WhyHasSilent1NoNetwork) {
-  EXPECT_THAT(ask({"why", "silent1", "vif"}, 1), ContainsRegex("=> .*never answered"));
+  EXPECT_THAT(ask({"why", "silent1", "vif"}, 1),
+              ContainsRegex("^silent1 .*never responded.*\nStarted "));
 }
 
 TEST(Questions, WhyDidAVmWithAReusedDomidFail) {
-  EXPECT_THAT(ask({"why", "reused1"}, 1), ContainsRegex("=> .*earlier dom"));
+  EXPECT_THAT(ask({"why", "reused1"}, 1), ContainsRegex("^reused1 .*earlier[ \n]+dom.*\nStarted "));
 }
 
 TEST(Questions, WhichNodesOutlivedTheirDomain) {
   const std::string out = ask({"vms", "--orphans"});
-  EXPECT_THAT(out, ContainsRegex("earlier1/12 .*destroyed, left [0-9]+ nodes"));
+  EXPECT_THAT(out, ContainsRegex("earlier1 \\(dom12\\) .*destroyed, [0-9]+ orphaned nodes"));
   EXPECT_THAT(out, HasSubstr("\n    /local/domain/0/backend/vbd/12 "));
-  EXPECT_THAT(out, Not(HasSubstr("web1/1 ")));
+  EXPECT_THAT(out, Not(HasSubstr("web1 (dom1)")));
   EXPECT_THAT(out, Not(HasSubstr("stopped1")));
 }
 
 TEST(Questions, WhoTookADirectoryFromItsGuest) {
   const std::string out = ask({"log", "--op", "perms", "-n", "1", "web2:data"});
-  EXPECT_THAT(out, HasSubstr("tidy perms /local/domain/3/data n0"));
+  EXPECT_THAT(out, HasSubstr("tidy: perms /local/domain/3/data n0"));
 }
 
 TEST(Questions, WhatDidOneCommandWrite) {
@@ -170,7 +172,7 @@ TEST(Questions, WhichCommitBrokeIt) {
   std::ifstream found(clone + "/found");
   std::string subject;
   std::getline(found, subject);
-  EXPECT_THAT(subject, HasSubstr("netadmin write"));
+  EXPECT_THAT(subject, HasSubstr("netadmin: write"));
 }
 
 }  // namespace

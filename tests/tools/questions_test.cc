@@ -49,9 +49,9 @@ TEST_F(QuestionsTest, AreAnsweredInATenthOfASecond) {
   const std::string middle = std::to_string(write_busy_history(repository, wanted) / 2);
   ask({"log", "-n", "20"}, "data/key");
   ask({"log", "/tool/seldom"}, "create /tool/seldom 1");
-  ask({"log", "early:"}, "dom0 creates early (dom2)");
-  ask({"log", "first:device"}, "front-end Connected");
-  ask({"log", "--domain", "early"}, "front-end Connected");
+  ask({"log", "early:"}, "dom0: create early (dom2)");
+  ask({"log", "first:device"}, "frontend to Connected");
+  ask({"log", "--domain", "early"}, "frontend to Connected");
   ask({"log", "--by", "first", "-n", "20"}, "key");
   ask({"log", "--value", "xenbr3", "-n", "1", "/local/domain/0/backend/vif/*/0/bridge"}, "vm");
   ask({"log", "--value", "br7"}, "xenbr7");
@@ -65,13 +65,13 @@ TEST_F(QuestionsTest, AreAnsweredInATenthOfASecond) {
   ask({"diff", "20", middle, "/tool"}, "");
   ask({"blame", "/local/domain/1"}, "/local/domain/1/name = first");
   ask({"vms", "-n", "10"}, "vm");
-  ask({"vms", "early"}, "early/2");
-  ask({"vms", "--orphans"}, "left/32000");
+  ask({"vms", "early"}, "early (dom2)");
+  ask({"vms", "--orphans"}, "left (dom32000)");
   ask({"top"}, "changes");
   ask({"diff", "--starts", "first", "early"}, "");
-  ask({"why", "first"}, "first = dom1");
-  ask({"why", "early"}, "early = dom2");
-  ask({"why", "vm40"}, "vm40 = dom40");
+  ask({"why", "first"}, "first (dom1)");
+  ask({"why", "early"}, "early (dom2)");
+  ask({"why", "vm40"}, "vm40 (dom40)");
 }
 
 }  // namespace

@@ -19,7 +19,7 @@ export const patienceMs = Number(process.env.VXS_PAGE_PATIENCE_MS ?? 300_000);
 export async function startDaemon(dir) {
   const environment = { ...process.env, XENSTORED_RUNDIR: dir, XENSTORED_PATH: `${dir}/socket` };
   // With volatile connections, the page does not warn that there is no supervisor.
-  const options = ['--no-fork', '--xen', 'off', '--connections', 'volatile', '--pid-file', `${dir}/pid`];
+  const options = ['--no-fork', '--xen', 'off', '--preserve-connections', 'off', '--pid-file', `${dir}/pid`];
   const child = spawn(`${build}/daemon/vxenstored`, options, {
     env: environment,
     stdio: 'inherit',
@@ -44,7 +44,7 @@ export async function startDaemon(dir) {
         // An error has the output, too.
         const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', 'status'], { env: environment })
           .catch((error) => error);
-        if (JSON.parse(stdout).daemon['history-lag'] === '0') return;
+        if (JSON.parse(stdout).daemon?.history_lag_records === 0) return;
         if (performance.now() > until) throw new Error(`history does not come: ${stdout}`);
       }
     },

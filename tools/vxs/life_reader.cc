@@ -24,6 +24,7 @@
 #include "store/history_reader/whole_number.hh"
 #include "tools/vxs/context.hh"
 #include "tools/vxs/entry.hh"
+#include "tools/vxs/life_text.hh"
 
 namespace vxs::tools {
 namespace {
@@ -139,7 +140,7 @@ class Reader {
       // What came before a later life is the end of the one looked for.
       query.up_to_seq = place == Place::kBefore ? last.seq : last.first_seq - 1;
     }
-    return reader::not_found(fmt::format("history knows no dom{}", domid_));
+    return reader::not_found(fmt::format("cannot find dom{} in the history", domid_));
   }
 
  private:
@@ -197,7 +198,7 @@ class Reader {
     bool found = false;
     (void)reader::walk_line(repository_, newest_, {.wants = {is_life}},
                             [&](const auto&, const std::string& bytes) {
-                              found = bytes.find("\nLife: ") != std::string::npos;
+                              found = bytes.find("\nDomain-Event: ") != std::string::npos;
                               return !found;
                             });
     return found;
@@ -218,7 +219,7 @@ class Reader {
   }
 
   Place take(const HistoryCommit& commit) {
-    const std::string_view life = commit.trailer("Life");
+    const std::string_view life = commit.trailer("Domain-Event");
     if (!life.empty()) {
       if (reader::domain_of(commit) != domid_) return Place::kWithin;
       if (life == "released" && has_introduction_) return Place::kBefore;
@@ -280,16 +281,27 @@ class Reader {
     for (const HistoryCommit& commit : commits_) {
       const Mark mark = mark_of(commit, starters_);
       life.until_us = std::max(life.until_us, mark.time_us);
-      if (const auto event = commit.trailer("Life"); !event.empty()) {
+      if (const auto event = commit.trailer("Domain-Event"); !event.empty()) {
         note_life(life, commit, event, mark);
       } else if (const auto done = add_changes(life, commit, mark); !done) {
         return tl::make_unexpected(done.error());
       }
     }
     if (life.changes.empty() && !life.introduced) {
-      return reader::not_found(fmt::format("history knows no dom{}", domid_));
+      return reader::not_found(fmt::format("cannot find dom{} in the history", domid_));
     }
+    label_guest_changes(life);
     return life;
+  }
+
+  /// Replaces the actor "dom5" with "web1 (dom5)" in the VM's own changes.
+  static void label_guest_changes(Life& life) {
+    const std::string unnamed = reader::vm_label("", life.domid);
+    const std::string label = label_of(life);
+    for (NodeChange& change : life.changes) {
+      Mark& mark = change.mark;
+      if (mark.by.domid == life.domid && mark.by.name == unnamed) mark.by.name = label;
+    }
   }
 
   static void note_life(Life& life, const HistoryCommit& commit, std::string_view event,

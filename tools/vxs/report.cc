@@ -34,7 +34,7 @@ constexpr std::uint64_t kCommits = 500;
 constexpr const char* kDaemonsLog =
     "journalctl --no-pager --output=short-iso --lines=300 SYSLOG_IDENTIFIER=xenstored + "
     "_SYSTEMD_UNIT=vxenstored.service _SYSTEMD_UNIT=vxenstored-replicate.service "
-    "_SYSTEMD_UNIT=vxenstored-shared.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
+    "_SYSTEMD_UNIT=vxenstored-ha.service _SYSTEMD_UNIT=vxenstored-archive.service 2>/dev/null";
 
 std::string first_line(const std::string& file) {
   std::ifstream stream(file);
@@ -73,7 +73,7 @@ class Report {
   Report(Context& context, const ReportOptions& options) : context_(context), options_(options) {}
 
   void write() {
-    begin("about this host");
+    begin("host");
     Json json;
     for (const auto& [key, value] : about()) {
       json[key] = value;
@@ -94,9 +94,9 @@ class Report {
     LivesOptions lives;
     lives.limit = kLives;
     (void)run(context_, lives);
-    begin(options_.values ? "vxs log -p" : "vxs log -p, without most values");
+    begin(options_.values ? "vxs log -p" : "vxs log -p (most values hidden)");
     if (const auto done = write_log(); !done) (void)report(context_, done.error());
-    begin("log of the daemon");
+    begin("daemon log");
     write_daemons_log();
   }
 
@@ -130,7 +130,7 @@ class Report {
     Json requests = Json::array();
     for (const auto& [key, value] : commit.trailers) {
       if (key == "Request") requests.push_back(without_value(value));
-      if (key == "Life" || key == "Conflicts-With") requests.push_back(key + ": " + value);
+      if (key == "Domain-Event" || key == "Conflicts-With") requests.push_back(key + ": " + value);
     }
     const std::string who = who_did(commit, labels);
     if (context_.json()) {

@@ -93,7 +93,7 @@ TEST(Stop, TakesASecondAtMostBesideAFloodAndTheNextStartGoesOn) {
     return client.call(support::kControl, zstrings({"vxs-status"}))
                .payload.find("\nhistory-lag: 0\n") != std::string::npos;
   })) << daemon.output();
-  EXPECT_EQ(daemon.output().find("are in one commit only"), std::string::npos) << daemon.output();
+  EXPECT_EQ(daemon.output().find("as a single gap commit"), std::string::npos) << daemon.output();
 }
 
 // Epochs end and go, packs are joined, and each sync of the disk takes up to nine tenths of a
@@ -101,7 +101,7 @@ TEST(Stop, TakesASecondAtMostBesideAFloodAndTheNextStartGoesOn) {
 TEST(Rotation, NoRequestWaitsForIt) {
   const support::TempDir dir;  // on a disk: the library leaves memory alone
   const std::string configuration = dir.path() + "/vxenstored.toml";
-  std::ofstream(configuration) << "[history]\nsize = \"64M\"\n";
+  std::ofstream(configuration) << "[history]\nmax-size = \"64M\"\n";
   VxenstoredProcess daemon(
       {.args = {"--state-dir", dir.path() + "/state", "--config", configuration},
        .env = {{"SLOW_DISK", "900/1000"},

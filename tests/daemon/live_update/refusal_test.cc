@@ -140,6 +140,8 @@ TEST_F(LiveUpdateRefused, H5_AVxenstoredOfAnotherTime) {
   };
   expect_refusal({copy_with("old-state", [](Note& note) { --note.state_format; })},
                  "The file is an older vxenstored: it knows state of format");
+  expect_refusal({copy_with("old-protocol", [](Note& note) { --note.protocol; })},
+                 "The file uses supervisor protocol version 1");
   expect_refusal({copy_with("older", [](Note& note) { --note.session_area; })},
                  "The file is an older vxenstored: it cannot take up the connections of this one.");
   expect_refusal(
@@ -163,10 +165,10 @@ TEST_F(LiveUpdateRefused, H5_AnotherJournalIsAnotherState) {
 
 TEST_F(LiveUpdateRefused, H5_OptionsThatWouldEndConnections) {
   expect_fall_back({"-c",
-                    "--connections volatile --xen off --state-dir " + supervisor.state_dir() +
+                    "--preserve-connections off --xen off --state-dir " + supervisor.state_dir() +
                         " --journal-dir " + supervisor.journal_dir(),
                     copy_of_ours("next")},
-                   "connections are volatile");
+                   "these options disable preserve-connections");
 }
 
 TEST_F(LiveUpdateRefused, H5_OptionsThatAreNone) {
@@ -238,11 +240,11 @@ TEST_F(LiveUpdateHangs, Bug_H5_AProgramThatHangsIsEnded) {
 
 class LiveUpdateVolatile : public LiveUpdateRefused {
  protected:
-  LiveUpdateVolatile() : LiveUpdateRefused({"--connections", "volatile"}) {}
+  LiveUpdateVolatile() : LiveUpdateRefused({"--preserve-connections", "off"}) {}
 };
 
 TEST_F(LiveUpdateVolatile, H5_ConnectionsThatWouldEndAreNotGivenUp) {
-  expect_refusal({copy_of_ours("next")}, "Connections are volatile");
+  expect_refusal({copy_of_ours("next")}, "Connections are not preserved");
 }
 
 }  // namespace

@@ -198,7 +198,7 @@ TEST_F(QuotaTest, SoftMemory_G6_OnlyWarns) {
   EXPECT_EQ(write(guest, "a", std::string(900, 'x')), "OK");
   EXPECT_THAT(observer.warnings, IsEmpty());
   EXPECT_EQ(write(guest, "b", std::string(900, 'x')), "OK");
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 uses")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 is using")));
 }
 
 TEST_F(QuotaTest, G1_SocketsAndPrivilegedRingsAreUnlimited) {
@@ -258,7 +258,7 @@ TEST_F(QuotaTest, Log_G6_AFloodOfRefusalsIsOneLineIn10Seconds) {
   set_quota(5, "watches", 1);
   EXPECT_EQ(watch(guest, "w", "1"), "OK");
   for (int i = 0; i < 500; ++i) EXPECT_EQ(watch(guest, "w", "2"), "ENOSPC");
-  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("limit of watches (1)")));
+  EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("watches quota (limit 1)")));
   EXPECT_EQ(level(guest, Quota::kWatches).refused, 500U);
 }
 
@@ -281,7 +281,7 @@ TEST_F(QuotaTest, VxsQuota_SaysWhatStoppedWhom) {
   (void)watch(guest, "w", "1");
   (void)watch(guest, "w", "2");
   const std::string text = control({"vxs-quota", "5"});
-  EXPECT_THAT(text, testing::StartsWith("domid 5\nlimited 1\npaused\ncredits 5\n"));
+  EXPECT_THAT(text, testing::StartsWith("domid 5\nlimited 1\nthrottled\ncredits 5\n"));
   EXPECT_THAT(text, HasSubstr("\nwatches 1 1 1 1 " + std::to_string(clock.now_us)));
   for (DomId domid = 6; domid < 30; ++domid) (void)make_guest(domid);
   std::set<std::string> seen;
