@@ -1,4 +1,4 @@
-// A Xenstore transaction, implemented as a branch of the tree (docs/architecture.md,
+// A Xenstore transaction, implemented as a branch of the tree (docs/explanation/architecture.md,
 // "Transactions").
 //
 // A branch starts from a snapshot of the head, called its base, and modifies a private version of

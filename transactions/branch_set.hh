@@ -1,5 +1,5 @@
 // Bounds the memory that open transactions retain. Each open branch keeps an old version of the
-// tree alive (docs/architecture.md, "Transactions"). BranchSet rebases branches onto the head,
+// tree alive (docs/explanation/architecture.md, "Transactions"). BranchSet rebases branches onto the head,
 // oldest first, when the old versions are too many, too large or too old.
 //
 // A rebase replays the branch's requests and can be slow. The work is therefore done in batches

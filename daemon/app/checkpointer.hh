@@ -1,5 +1,5 @@
 // Writes checkpoints on a background thread, one at a time, from a tree snapshot that the main
-// thread holds until the write ends (docs/architecture.md, "Checkpoints and recovery").
+// thread holds until the write ends (docs/explanation/architecture.md, "Checkpoints and recovery").
 //
 // A checkpoint is always taken at the journal's last sequence number, because that is the only
 // point at which the tree and the SystemState are consistent with each other. The records up to

@@ -1,4 +1,4 @@
-// Decides when to write a checkpoint and uses a Checkpointer to write it (docs/architecture.md,
+// Decides when to write a checkpoint and uses a Checkpointer to write it (docs/explanation/architecture.md,
 // "Checkpoints and recovery").
 #pragma once
 

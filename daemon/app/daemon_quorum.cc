@@ -1,5 +1,5 @@
 // Support for --durability quorum. A record is durable, and may be revealed to clients, only when
-// the replicator reports that a quorum has stored it (docs/architecture.md, "Quorum").
+// the replicator reports that a quorum has stored it (docs/explanation/architecture.md, "Quorum").
 #include <fmt/format.h>
 #include <poll.h>
 #include <spdlog/spdlog.h>

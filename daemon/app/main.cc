@@ -1,5 +1,5 @@
 // Entry point of vxenstored. In daemon mode this process becomes the supervisor and runs the same
-// binary again with -N as the actual daemon (docs/architecture.md, "Supervisor"). It does the same
+// binary again with -N as the actual daemon (docs/explanation/architecture.md, "Supervisor"). It does the same
 // with -U, which C xenstored appends to its own command line when it executes vxenstored in a live
 // update.
 #include <fcntl.h>

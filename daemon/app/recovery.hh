@@ -1,5 +1,5 @@
 // Recovers the store at start-up from the journal and checkpoints, or from the Git history if those
-// are lost (docs/architecture.md, "Checkpoints and recovery").
+// are lost (docs/explanation/architecture.md, "Checkpoints and recovery").
 #pragma once
 
 #include <functional>

@@ -1,4 +1,4 @@
-// The thread that turns the journal into Git history (docs/architecture.md, "History"). It follows
+// The thread that turns the journal into Git history (docs/explanation/architecture.md, "History"). It follows
 // the journal on its own. The main thread never waits for it, and requests succeed when it fails.
 #pragma once
 

@@ -18,7 +18,7 @@ constexpr std::int64_t kLineUs = 10'000'000;
 /// The maximum history backlog that guests may cause, equivalent to a few seconds of work.
 constexpr std::uint64_t kMostHistoryWork = 64U << 20;
 constexpr std::uint64_t kPieceOfWork = 64U << 10;
-/// The largest record that a single request can produce (docs/journal.md, "Frames").
+/// The largest record that a single request can produce (docs/internals/journal-format.md, "Frames").
 constexpr std::uint64_t kSmallRecord = 2 * 4096 + 200;
 
 /// Formats a mask of ThrottleReason bits as a comma-separated list.

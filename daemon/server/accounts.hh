@@ -1,5 +1,5 @@
 // Manages the quota accounts of all domains and decides which guests are throttled. A throttled
-// guest's requests are temporarily not read (conformance G, E13; docs/architecture.md, "Quotas and
+// guest's requests are temporarily not read (conformance G, E13; docs/explanation/architecture.md, "Quotas and
 // fairness").
 //
 // This class performs no I/O: apply_throttling() reports its decisions to the caller. Not

@@ -1,5 +1,5 @@
 // Admission control: decides whether a request can be executed now, and holds it otherwise
-// (docs/architecture.md, "Quotas and fairness"). Three kinds of request are held:
+// (docs/explanation/architecture.md, "Quotas and fairness"). Three kinds of request are held:
 //
 // - TRANSACTION_START, while a live update is waiting for open transactions to end (H6);
 // - a guest's write to a path that a guarded transaction has read (fairness.hh);

@@ -1,5 +1,5 @@
 // The policy for watchers that read events more slowly than other clients cause them
-// (docs/architecture.md, "Slow watchers"; conformance D15, D16, G5, G6). In order of escalation:
+// (docs/explanation/architecture.md, "Slow watchers"; conformance D15, D16, G5, G6). In order of escalation:
 //
 // 1. Throttle the clients that cause the events.
 // 2. Coalesce the events of a flooding guest, and no others.

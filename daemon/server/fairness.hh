@@ -1,5 +1,5 @@
 // Protects privileged transactions from being starved by conflicting guest writes
-// (docs/architecture.md, "Quotas and fairness"; XSA-206).
+// (docs/explanation/architecture.md, "Quotas and fairness"; XSA-206).
 //
 // After three consecutive conflicts, a client's next transaction is guarded for its first 50 ms.
 // During that time, guest writes to nodes that the failed transaction read are delayed, by at most

@@ -48,7 +48,7 @@ class Lifecycle {
   using Result = tl::expected<T, protocol::Error>;
 
   /// `hypervisor` is nullptr when running without Xen. Every non-reserved domid is then assumed to
-  /// exist, with incarnation 0 (docs/architecture.md, "Domains and rings"). All references must
+  /// exist, with incarnation 0 (docs/explanation/architecture.md, "Domains and rings"). All references must
   /// outlive this object.
   Lifecycle(Server& server, Domains& domains, Hypervisor* hypervisor, Rings& rings,
             LifecycleOptions options);

@@ -1,5 +1,5 @@
 // Lifecycle methods that decide whether a running domain is the recorded domain or a new one that
-// reuses its domid (F8). See docs/architecture.md, "Domain identity".
+// reuses its domid (F8). See docs/explanation/architecture.md, "Domain identity".
 #include <fmt/format.h>
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // A connection's unsent output: replies and watch events, in order. A message may be sent once the
-// journal record that it depends on is durable (docs/architecture.md, "Journal").
+// journal record that it depends on is durable (docs/explanation/architecture.md, "Journal").
 #pragma once
 
 #include <algorithm>

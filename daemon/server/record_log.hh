@@ -1,5 +1,5 @@
 // The Server's wrapper around the journal (the write-ahead log). It maps append failures to
-// protocol errors and tracks which records are durable (docs/architecture.md, "Journal").
+// protocol errors and tracks which records are durable (docs/explanation/architecture.md, "Journal").
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Server methods that resume preserved connections after a restart (docs/architecture.md,
+// Server methods that resume preserved connections after a restart (docs/explanation/architecture.md,
 // "Restart").
 #include <fmt/format.h>
 

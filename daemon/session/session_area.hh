@@ -1,5 +1,5 @@
 // The session area: shared memory that preserves connections across daemon restarts
-// (docs/architecture.md, "Sessions"). It is a memfd, held open by the supervisor, with one slot per
+// (docs/explanation/architecture.md, "Sessions"). It is a memfd, held open by the supervisor, with one slot per
 // connection (see session_slot.hh).
 //
 // Only the next process on the same machine reads the area, so it is never synced to disk.

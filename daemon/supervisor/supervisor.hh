@@ -1,5 +1,5 @@
 // The supervisor keeps the daemon's descriptors open, accepts clients on its behalf, and restarts
-// it after a crash. See docs/architecture.md, "Supervisor".
+// it after a crash. See docs/explanation/architecture.md, "Supervisor".
 #pragma once
 
 #include <chrono>

@@ -1,5 +1,5 @@
 // The daemon's side of the lease that the replicator of an HA store issues (--durability quorum;
-// docs/architecture.md, "Quorum"). The lease states up to which journal record, and until what
+// docs/explanation/architecture.md, "Quorum"). The lease states up to which journal record, and until what
 // time, the daemon may send replies.
 //
 // The replicator listens on the SOCK_SEQPACKET socket `lease` in the run directory, and the daemon

@@ -1,4 +1,4 @@
-// Serialisation of ring slots for the checkpoint written at a clean shutdown (docs/journal.md,
+// Serialisation of ring slots for the checkpoint written at a clean shutdown (docs/internals/journal-format.md,
 // section 15). The supervisor exits with the daemon in that case, so the session area and all
 // socket connections are lost, but guests keep running.
 #pragma once

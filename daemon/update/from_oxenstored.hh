@@ -1,5 +1,5 @@
 // The parts of a hot swap that are specific to oxenstored. oxenstored probes the new binary before
-// it hands over, and it can be resumed if the takeover fails. See docs/state-stream.md, "Live
+// it hands over, and it can be resumed if the takeover fails. See docs/internals/state-stream.md, "Live
 // update from oxenstored".
 #pragma once
 

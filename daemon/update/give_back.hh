@@ -1,6 +1,6 @@
 // Building blocks for a hot swap to C xenstored: validating its binary, building its command line
-// and writing the state stream. See conformance H5..H12, docs/state-stream.md, and
-// docs/architecture.md, "Hot swap".
+// and writing the state stream. See conformance H5..H12, docs/internals/state-stream.md, and
+// docs/explanation/architecture.md, "Hot swap".
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // The old daemon's side of a live update, from `live-update -s` until this process exits.
-// update_start.hh has the new daemon's side. See docs/architecture.md, "Live update".
+// update_start.hh has the new daemon's side. See docs/explanation/architecture.md, "Live update".
 #pragma once
 
 #include <algorithm>

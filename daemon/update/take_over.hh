@@ -1,6 +1,6 @@
 // Hot swap from a stock daemon. C xenstored or oxenstored has saved its state and executed
 // vxenstored in the same process, leaving its descriptors open. See conformance H7..H13,
-// docs/state-stream.md, and docs/architecture.md, "Hot swap".
+// docs/internals/state-stream.md, and docs/explanation/architecture.md, "Hot swap".
 #pragma once
 
 #include <optional>

@@ -1,6 +1,6 @@
 // The start-up side of a live update. The new daemon verifies that it has recovered the old
 // daemon's state and then takes over. After a rollback, the restarted old binary reports the
-// failure. See docs/architecture.md, "Live update".
+// failure. See docs/explanation/architecture.md, "Live update".
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // The daemon's interface to Xen: event channels, ring pages and the list of domains. The interface
 // is kept small because it has two implementations: xen_hypervisor.hh, which uses libxenevtchn,
-// libxengnttab and libxencall, and an in-memory fake for tests. See docs/architecture.md, "Domains
+// libxengnttab and libxencall, and an in-memory fake for tests. See docs/explanation/architecture.md, "Domains
 // and rings".
 //
 // Main thread only. Errors are errno values, and no method throws.

@@ -1,4 +1,4 @@
-// Parses oxenstored's line-based state dump into state stream records (docs/state-stream.md, "Live
+// Parses oxenstored's line-based state dump into state stream records (docs/internals/state-stream.md, "Live
 // update from oxenstored").
 //
 // Like StreamReader, this parser is safe on untrusted input. The dump hex-encodes all

@@ -1,5 +1,5 @@
 // Writes and loads checkpoints. A checkpoint is a compact file that holds the full state at one
-// sequence number (format: docs/journal.md). It is written from a snapshot on a background thread,
+// sequence number (format: docs/internals/journal-format.md). It is written from a snapshot on a background thread,
 // under a temporary name, and is then synced and renamed.
 #pragma once
 

@@ -1,4 +1,4 @@
-// On-disk format of a checkpoint file: header, blocks and entries (see docs/journal.md).
+// On-disk format of a checkpoint file: header, blocks and entries (see docs/internals/journal-format.md).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// On-disk format of a segment file: header page, batches and frames (see docs/journal.md). A frame
+// On-disk format of a segment file: header page, batches and frames (see docs/internals/journal-format.md). A frame
 // holds one record. The functions operate on memory only. All integers are little-endian.
 #pragma once
 

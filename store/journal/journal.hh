@@ -1,6 +1,6 @@
 // The journal is the write-ahead log: a single ordered sequence of all state changes, stored in
-// append-only segments and bounded by checkpoints. See docs/journal.md for the format, and
-// "Journal" in docs/architecture.md for the design.
+// append-only segments and bounded by checkpoints. See docs/internals/journal-format.md for the format, and
+// "Journal" in docs/explanation/architecture.md for the design.
 //
 // Journal methods must be called from the main thread unless documented otherwise. With
 // Durability::kDisk, a dedicated thread syncs the files. Any thread can read durable records

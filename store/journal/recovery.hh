@@ -1,5 +1,5 @@
 // Rebuilds the tree and the system state from a checkpoint and the segments, and determines where
-// the valid log ends (see "Recovery" in docs/journal.md). Does not modify any file.
+// the valid log ends (see "Recovery" in docs/internals/journal-format.md). Does not modify any file.
 #pragma once
 
 #include <functional>

@@ -1,5 +1,5 @@
 // Reads a segment record by record, and classifies its end as clean, torn or damaged (see "How a
-// segment ends" in docs/journal.md).
+// segment ends" in docs/internals/journal-format.md).
 #pragma once
 
 #include <cstdint>

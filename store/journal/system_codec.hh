@@ -1,5 +1,5 @@
 // Converts between SystemState and the entries of checkpoint sections 10 to 13 (see
-// docs/journal.md).
+// docs/internals/journal-format.md).
 #pragma once
 
 #include <functional>

@@ -1,5 +1,5 @@
 // Exports the daemon's state as a C xenstored state stream (conformance H8..H11;
-// docs/state-stream.md).
+// docs/internals/state-stream.md).
 #pragma once
 
 #include <cstdint>

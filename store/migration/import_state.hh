@@ -1,5 +1,5 @@
 // Imports a C xenstored state stream or an oxenstored dump (conformance H8..H12;
-// docs/state-stream.md).
+// docs/internals/state-stream.md).
 #pragma once
 
 #include <cstdint>

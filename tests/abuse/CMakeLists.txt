@@ -1,4 +1,4 @@
-# docs/abuse.md: what a malicious guest can do, and what others notice of it.
+# docs/internals/security-tests.md: what a malicious guest can do, and what others notice of it.
 vxs_test(abuse_test
   SOURCES backend_test.cc fixture.cc flood_test.cc history_test.cc life_test.cc quota_test.cc rings_test.cc talk.cc
   LINK vxs_crash_support vxs_guest_modes vxs_test_support GTest::gmock

@@ -56,7 +56,7 @@ if(TARGET vxs_app)
   vxs_test(conformance_guest_test SOURCES guest_test.cc LINK vxs_app)
 endif()
 
-# Each item of the list has a test or a reason, and docs/conformance.md says so.
+# Each item of the list has a test or a reason, and docs/internals/conformance.md says so.
 add_test(NAME conformance_doc COMMAND ${CMAKE_SOURCE_DIR}/tools/conformance-doc --check)
 
 foreach(test conformance_test conformance_syslog_test conformance_clients_test

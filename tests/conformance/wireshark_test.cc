@@ -1,4 +1,4 @@
-// Traces of a real daemon, read by the real tshark. Each filter in docs/trace.md is tried.
+// Traces of a real daemon, read by the real tshark. Each filter in docs/how-to/packet-trace.md is tried.
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -90,9 +90,9 @@ void ask_and_go(VxenstoredProcess& daemon, const std::string& trace) {
   EXPECT_TRUE(eventually([&] { return contents(trace).find("/unheard") != std::string::npos; }));
 }
 
-/// The filters of the table in docs/trace.md.
+/// The filters of the table in docs/how-to/packet-trace.md.
 Rows documented_filters() {
-  const std::string text = contents(kSource + "/docs/trace.md");
+  const std::string text = contents(kSource + "/docs/how-to/packet-trace.md");
   const std::regex row(R"(\n\| [^|]*\? \| `([^`]*)` \|)");
   Rows filters;
   for (std::sregex_iterator at(text.begin(), text.end(), row), end; at != end; ++at) {

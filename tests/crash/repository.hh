@@ -19,12 +19,12 @@ GitOutcome git(const std::string& repository, const std::string& arguments);
 // The commit `main` names; "" before the first.
 std::string main_head(const std::string& repository);
 // All commits that `main` reaches, or reached before it went on from `minutes` at an epoch's end
-// (docs/git-layout.md): on a small disk an epoch ends after some thousand writes.
+// (docs/reference/git-format.md): on a small disk an epoch ends after some thousand writes.
 std::set<std::string> history_commits(const std::string& repository);
 
 // "" if `git fsck --full --strict` finds nothing to say; else what it says. Objects that nothing
 // names are no finding: a kill between a pack and its ref leaves some, as in any git. A complaint
-// counts only if no pack went meanwhile (docs/git-layout.md, "What an operator may run here").
+// counts only if no pack went meanwhile (docs/reference/git-format.md, "What an operator may run here").
 std::string fsck(const std::string& repository);
 
 // "" if the tree at the head of `main` is the one in the dump (values, permissions, order of

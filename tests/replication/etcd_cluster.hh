@@ -29,7 +29,7 @@ class EtcdCluster {
   [[nodiscard]] std::size_t leader() const;
   // Writes until no member takes more. REQUIRES: --quota-backend-bytes, a small one.
   void fill() const;
-  // What docs/replication.md says to do then.
+  // What docs/how-to/replication.md says to do then.
   void make_room() const;
 
  private:

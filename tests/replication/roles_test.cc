@@ -1,4 +1,4 @@
-// Certificates and roles, as docs/replication.md sets them up: its commands are run here.
+// Certificates and roles, as docs/how-to/replication.md sets them up: its commands are run here.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -20,7 +20,7 @@ using testing::HasSubstr;
 // The commands that the manual has from this text on, with this machine in the place of etcd's.
 std::string commands_after(const std::string& text, const std::string& address) {
   static const std::string page =
-      support::contents(support::required_env("VXS_SOURCE_DIR") + "/docs/replication.md");
+      support::contents(support::required_env("VXS_SOURCE_DIR") + "/docs/how-to/replication.md");
   const std::size_t begin = page.find("\n```\n", page.find(text)) + 5;
   const std::string block = page.substr(begin, page.find("\n```\n", begin) - begin);
   const std::string placed =

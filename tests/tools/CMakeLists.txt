@@ -1,4 +1,4 @@
-# vxs and the history reader, on a repository written by the letter of docs/git-layout.md.
+# vxs and the history reader, on a repository written by the letter of docs/reference/git-format.md.
 vxs_library(vxs_tools_test_support
   SOURCES layout_repo.cc run_vxs.cc sample_history.cc
   LINK vxs_history vxs_test_support PkgConfig::libgit2 vxs_hashes)

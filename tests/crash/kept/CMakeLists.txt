@@ -32,7 +32,7 @@ vxs_kept_soak(kept_soak_process --kills 100 --guests 32)
 vxs_kept_soak(kept_soak_disk --kills 30 --durability disk --journal /tmp)
 vxs_kept_soak(kept_soak_volatile --kills 20 --preserve-connections off --supervisor off)
 
-# Every point of docs/crash-points.md once, with either kind of journal. The slow disk also has the
+# Every point of docs/internals/crash-points.md once, with either kind of journal. The slow disk also has the
 # daemon refuse live updates. `tests/long points` has them without guests and with a disk that is
 # always quick, too.
 vxs_kept_soak(kept_soak_points --crash-points 1 --clients 8 --guests 8)

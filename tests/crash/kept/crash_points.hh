@@ -1,4 +1,4 @@
-// The named crash points of a daemon's program (docs/crash-points.md), and how a process ends
+// The named crash points of a daemon's program (docs/internals/crash-points.md), and how a process ends
 // there.
 #pragma once
 
@@ -24,7 +24,7 @@ bool set_crash_point(pid_t pid, const std::string& program,
 bool clear_crash_point(pid_t pid, const std::string& program,
                        const std::vector<std::uint64_t>& places);
 
-// One row of docs/crash-points.md.
+// One row of docs/internals/crash-points.md.
 struct ListedPoint {
   enum class When : std::uint8_t {
     kServing,

@@ -26,7 +26,7 @@ TEST(CrashPoints, TheListIsWhatIsInTheProgram) {
   for (const auto& [name, places] : crash_points_of(env("VXS_BUILD_DIR") + "/daemon/vxenstored")) {
     in_program.insert(name);
   }
-  for (const auto& point : listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/crash-points.md")) {
+  for (const auto& point : listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
     EXPECT_TRUE(in_list.insert(point.name).second) << point.name << " twice";
   }
   EXPECT_EQ(in_program, in_list);
@@ -35,7 +35,7 @@ TEST(CrashPoints, TheListIsWhatIsInTheProgram) {
 TEST(CrashPoints, TheSupervisorsAreInItsOwnProgram) {
   const auto points = crash_points_of(env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise");
   std::size_t found = 0;
-  for (const auto& point : listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/crash-points.md")) {
+  for (const auto& point : listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
     if (point.when < ListedPoint::When::kSupervisorServing) continue;
     EXPECT_TRUE(points.contains(point.name)) << point.name;
     ++found;

@@ -37,7 +37,7 @@ int parse_options(int argc, char** argv, Options& options) {
       ->check(CLI::Range(1, 3600));
   app.add_flag("--slow-disk", options.slow_disk, "no sync returns in 3 of each 10 seconds");
   app.add_option("--crash-points", options.crash_points,
-                 "die at each of docs/crash-points.md, so many times, instead of --kills")
+                 "die at each of docs/internals/crash-points.md, so many times, instead of --kills")
       ->check(CLI::Range(1, 100'000));
   try {
     app.parse(argc, argv);

@@ -49,7 +49,7 @@ std::string command_line_of(pid_t pid) {
 
 std::vector<PointStep> steps_for(const Options& options) {
   auto points =
-      listed_crash_points(support::required_env("VXS_SOURCE_DIR") + "/docs/crash-points.md");
+      listed_crash_points(support::required_env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md");
   const bool disk = options.durability == "disk";
   const bool mapped = !disk && options.journal.starts_with("/dev/shm");
   std::erase_if(points, [&](const ListedPoint& point) {

@@ -1,4 +1,4 @@
-// How long an acknowledged change takes to be on main while somebody looks (docs/performance.md).
+// How long an acknowledged change takes to be on main while somebody looks (docs/explanation/performance.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// Checks the rule for watch events (docs/architecture.md, "Slow watchers") against a reference
+// Checks the rule for watch events (docs/explanation/architecture.md, "Slow watchers") against a reference
 // model, on random workloads with the real socket and ring transports and a simulated clock.
 //
 // Each round picks a reading speed for every watcher, and whether guests flood, dom0 writes in

@@ -1,5 +1,5 @@
 // The supervisor's own death under systemd, which a stand-in plays, with the real daemon below it:
-// what its clients asked is answered once, and in order (docs/guarantees.md).
+// what its clients asked is answered once, and in order (docs/explanation/durability.md).
 #include <gmock/gmock.h>
 #include <linux/kcmp.h>
 #include <signal.h>

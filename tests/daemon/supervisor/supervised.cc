@@ -189,7 +189,7 @@ std::vector<std::string> points_of_supervisor(bool serving) {
   using test::kept::ListedPoint;
   std::vector<std::string> names;
   for (const auto& point :
-       test::kept::listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/crash-points.md")) {
+       test::kept::listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
     const bool theirs = point.when >= ListedPoint::When::kSupervisorServing &&
                         point.when != ListedPoint::When::kChild &&
                         point.when != ListedPoint::When::kSupervisorSwap;

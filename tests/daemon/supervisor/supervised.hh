@@ -57,7 +57,7 @@ class Supervised {
   [[nodiscard]] std::size_t starts() const;
 
   void signal(int number) const;
-  /// It dies of SIGTRAP when it comes by the point (docs/crash-points.md) that has this name.
+  /// It dies of SIGTRAP when it comes by the point (docs/internals/crash-points.md) that has this name.
   [[nodiscard]] bool die_at(const std::string& point) const;
   /// The wait status, once it ended.
   std::optional<int> wait(milliseconds patience = kPatience);

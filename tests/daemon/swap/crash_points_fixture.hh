@@ -55,7 +55,7 @@ inline void kill_and_wait(pid_t pid, int signal = SIGKILL) {
 inline std::vector<std::string> points_of(kept::ListedPoint::When when) {
   std::vector<std::string> names;
   for (const auto& point : kept::listed_crash_points(support::required_env("VXS_SOURCE_DIR") +
-                                                     "/docs/crash-points.md")) {
+                                                     "/docs/internals/crash-points.md")) {
     if (point.when == when && point.journal != "disk") names.push_back(point.name);
   }
   return names;
@@ -111,7 +111,7 @@ class SwapCrashPoints : public SwapFixture {
                               .tx_id = 0,
                               .payload = support::zstrings({"/half"}) + value_});
     half_ = std::make_unique<support::WireClient>(client());
-    // A client that only a supervisor knows of ends with it (docs/guarantees.md).
+    // A client that only a supervisor knows of ends with it (docs/explanation/durability.md).
     ASSERT_EQ(read(*half_, "/kept"), value_);
     half_->send_bytes(std::string_view(frame_).substr(0, 20));
     guest_->send({.type = support::kRead,

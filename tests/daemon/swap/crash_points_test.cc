@@ -1,5 +1,5 @@
-// A death at each step of a hot swap, in both directions (docs/crash-points.md): clients and a
-// guest are in the middle of something, and docs/guarantees.md says what they may notice.
+// A death at each step of a hot swap, in both directions (docs/internals/crash-points.md): clients and a
+// guest are in the middle of something, and docs/explanation/durability.md says what they may notice.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/wait.h>
