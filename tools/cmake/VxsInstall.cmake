@@ -31,7 +31,8 @@ install(DIRECTORY systemd/ DESTINATION lib/systemd/system
   FILES_MATCHING PATTERN "*.service" PATTERN "*.timer")
 install(FILES systemd/vxenstored.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME vxenstored.conf)
 install(FILES docs/vxenstored.toml.example DESTINATION share/doc/vxenstored/examples)
-install(FILES docs/reference/git-format.md docs/explanation/durability.md docs/how-to/install.md docs/how-to/replication.md docs/how-to/packet-trace.md
+install(FILES docs/README.md docs/tutorial.md DESTINATION share/doc/vxenstored)
+install(DIRECTORY docs/how-to docs/reference docs/explanation docs/internals
   DESTINATION share/doc/vxenstored)
 install(FILES tools/schema/vxs.schema.json DESTINATION share/vxenstored)
 install(DIRECTORY tools/monitoring DESTINATION share/doc/vxenstored)
