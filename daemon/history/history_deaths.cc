@@ -19,29 +19,29 @@ namespace vxs::daemon {
 
 struct HistoryDeaths::Words {
   std::uint64_t magic;
-  std::uint64_t version;  ///< of the program, hashed
+  std::uint64_t version;  ///< Hash of the program version.
   std::uint64_t died_at;
   std::uint64_t deaths;
 };
 
-/// Written, not mapped: if somebody shortens the file or fills the disk, a store to a mapped page
-/// would end the daemon.
+/// The file is updated with pwrite() instead of mmap(), because a store to a mapped page would
+/// crash the daemon if the file were truncated or the disk were full.
 struct HistoryDeaths::Note {
   Words words{};
   Seq working_at = kOpening;
   process::Descriptor file{};
 
-  /// In a signal handler, too. What cannot be written is not counted.
+  /// Async-signal-safe. If the write fails, the crash is not counted.
   void write() const noexcept { (void)!::pwrite(file.get(), &words, sizeof words, 0); }
 };
 
 namespace {
 
-constexpr std::uint64_t kMagic = 0x3268736172636876;  // "vhcrash2", as bytes
+constexpr std::uint64_t kMagic = 0x3268736172636876;  // "vhcrash2" in little-endian order
 constexpr std::size_t kStackBytes = 64 << 10;
 constexpr int kSignals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
 
-// A signal handler is given nothing else to find them by.
+// These are globals because a signal handler takes no context argument.
 thread_local HistoryDeaths::Note* note_of_thread = nullptr;
 struct sigaction handled_before[std::size(kSignals)];
 
@@ -51,13 +51,13 @@ void restore(int number) {
   }
 }
 
-/// By the kernel for what the thread did, or by its own abort().
+/// Returns true if the signal came from a fault in this thread or from its call to abort().
 bool is_own_doing(int number, const siginfo_t& info) {
   return number == SIGABRT ? info.si_code == SI_TKILL : info.si_code > 0;
 }
 
-/// When this handler returns, the instruction, or abort(), raises the signal again, for the handler
-/// that was there before.
+/// Counts the crash and restores the previous handler. After this function returns, the faulting
+/// instruction or abort() raises the signal again, and the previous handler receives it.
 void note_death(int number, siginfo_t* info, void* /*context*/) {
   if (HistoryDeaths::Note* note = note_of_thread; note != nullptr) {
     if (is_own_doing(number, *info)) {
@@ -69,7 +69,8 @@ void note_death(int number, siginfo_t* info, void* /*context*/) {
     }
   }
   restore(number);
-  // What was sent is not sent again by itself. It comes when this returns.
+  // A signal sent with kill() or raise() does not recur, so raise it again. It is delivered when
+  // this handler returns.
   if (info->si_code <= 0) (void)::raise(number);
 }
 
@@ -96,7 +97,7 @@ tl::expected<std::unique_ptr<HistoryDeaths>, std::string> HistoryDeaths::watch(
   const std::uint64_t hashed = std::hash<std::string>{}(version);
   if (size != sizeof words || words.magic != kMagic || words.version != hashed) {
     words = {kMagic, hashed, 0, 0};
-    // Now, so that a full disk is met here: there is room for it then.
+    // Allocate the file's disk block now, so that the signal handler cannot hit a full disk.
     if (::pwrite(note->file.get(), &words, sizeof words, 0) != sizeof words) return failed();
   }
   return std::unique_ptr<HistoryDeaths>(new HistoryDeaths(std::move(note)));

@@ -1,5 +1,6 @@
-// How often in a row the history thread ended the whole process at one place: so that one record
-// that it cannot take does not end the daemon for ever.
+// Crash loop protection for the history thread. Counts consecutive crashes at the same journal
+// record, so that a record that the history writer cannot process does not crash the daemon on
+// every start.
 #pragma once
 
 #include <signal.h>
@@ -14,29 +15,32 @@
 
 namespace vxs::daemon {
 
-/// A file of a few words that outlives the process. The history thread makes, uses and ends it.
-/// There is one in a process at a time, because it handles SIGSEGV, SIGBUS, SIGFPE, SIGILL and
-/// SIGABRT. It counts only the signals that its own thread caused, and passes all of them on to the
-/// handlers that were there before. So a kill from outside counts nothing.
+/// A crash counter that is persisted in a small file.
+///
+/// The history thread must create, use and destroy the object. Only one may exist per process,
+/// because it installs handlers for SIGSEGV, SIGBUS, SIGFPE, SIGILL and SIGABRT. It counts only
+/// signals caused by its own thread, so an external kill is not counted. Every signal is forwarded
+/// to the previously installed handler.
 class HistoryDeaths {
  public:
-  /// The thread opens the repository, and does not know yet with which record it will begin.
+  /// The position while the repository is being opened and the first record is not yet known.
   static constexpr Seq kOpening = ~Seq{0};
 
-  /// Opens the file, or begins a new one if it is not ours, or if it is of another version of the
-  /// program, which may have mended the defect. Errors: a sentence; nothing is counted then.
+  /// Opens the counter file and installs the signal handlers. The count is reset if the file is
+  /// invalid or was written by another program version, which may have fixed the bug. On failure,
+  /// returns an error message and crashes are not counted.
   [[nodiscard]] static tl::expected<std::unique_ptr<HistoryDeaths>, std::string> watch(
       const std::string& file, const std::string& version);
   ~HistoryDeaths();
   HistoryDeaths(const HistoryDeaths&) = delete;
   HistoryDeaths& operator=(const HistoryDeaths&) = delete;
 
-  /// Notes what the thread works at from now on: the first record that Git does not hold, or
-  /// kOpening.
+  /// Sets the position to which a crash is attributed: the first record that is not yet in the
+  /// repository, or kOpening.
   void begin(Seq seq) noexcept;
-  /// How often in a row it died at `seq`.
+  /// Returns the number of consecutive crashes at `seq`.
   [[nodiscard]] unsigned at(Seq seq) const noexcept;
-  /// Forgets all deaths, so that the next start tries again.
+  /// Resets the count, so that the next start tries again.
   void forget() noexcept;
 
   struct Words;
@@ -46,7 +50,7 @@ class HistoryDeaths {
   explicit HistoryDeaths(std::unique_ptr<Note> note);
 
   std::unique_ptr<Note> note_;
-  std::unique_ptr<char[]> stack_;  ///< for the handler: the thread's own may be used up
+  std::unique_ptr<char[]> stack_;  ///< Alternate signal stack, to survive a stack overflow.
   stack_t stack_before_{};
 };
 

@@ -49,7 +49,7 @@ std::string HistoryOrders::answer(std::uint64_t number) const {
 }
 
 void HistoryOrders::carry_out(store::HistoryWriter& writer) {
-  // The main thread must not wait for the disk.
+  // Work on a copy, so that the main thread never blocks on the mutex during disk I/O.
   std::vector<Order> waiting;
   {
     const std::lock_guard lock(mutex_);
@@ -58,7 +58,7 @@ void HistoryOrders::carry_out(store::HistoryWriter& writer) {
   }
   for (const Order& order : waiting) {
     const auto done = obey(writer, order.words);
-    // The next writer is asked again.
+    // The writer must be reopened. The command stays pending and is retried with the new writer.
     if (!done && done.error().code == store::HistoryWriter::kWrittenAnew) return;
     std::string answer = done ? "done" : "error " + done.error().message;
     if (done && order.words[0] == "redact") answer = kBusy;

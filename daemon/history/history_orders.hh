@@ -1,5 +1,4 @@
-// What an operator asks of the history that only its thread can do: pins, and values that are to
-// go.
+// A queue of administrative commands (pin, unpin and redact) that must run on the history thread.
 #pragma once
 
 #include <cstdint>
@@ -16,19 +15,20 @@ class HistoryWriter;
 
 namespace vxs::daemon {
 
-/// Main thread and history thread share it.
+/// Thread-safe. The main thread adds commands and the history thread executes them.
 class HistoryOrders {
  public:
-  /// The words of an order: "pin NAME COMMIT", "unpin NAME" or "redact RULE...". Returns its
-  /// number. Main thread.
+  /// Queues a command and returns its ID. `args` is "pin NAME COMMIT", "unpin NAME" or "redact
+  /// RULE...", split into words. Called on the main thread.
   [[nodiscard]] std::uint64_t add(std::vector<std::string> words);
-  /// How it goes: "pending", "running DONE TOTAL" (bytes), "done", "error MESSAGE", or "unknown"
-  /// for an order of an earlier daemon, or one of long ago. Any thread.
+  /// Returns the status of a command: "pending", "running DONE TOTAL" (in bytes), "done" or "error
+  /// MESSAGE". Returns "unknown" if the command was given to a previous daemon or has been evicted
+  /// from the queue. May be called on any thread.
   [[nodiscard]] std::string answer(std::uint64_t number) const;
 
-  /// Carries out what waits. Call it between two records. History thread.
+  /// Executes all pending commands. Called on the history thread, between records.
   void carry_out(store::HistoryWriter& writer);
-  /// Notes how far the removal of values is. History thread.
+  /// Updates the status of running redact commands. Called on the history thread.
   void look_at(const store::HistoryStats& stats);
 
  private:
@@ -39,7 +39,7 @@ class HistoryOrders {
   };
 
   mutable std::mutex mutex_;
-  std::deque<Order> orders_;  // guarded by mutex_; the last ones
+  std::deque<Order> orders_;  // guarded by mutex_; the most recent commands
   std::uint64_t last_ = 0;    // guarded by mutex_
 };
 

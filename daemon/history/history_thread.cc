@@ -23,15 +23,16 @@ constexpr std::int64_t kBusyPauseMs = 20;
 constexpr std::int64_t kOffPauseMs = 10'000;
 constexpr std::int64_t kRetryPauseMs = 2000;
 constexpr int kRecordsPerLook = 512;
-/// What takes a tenth of a second or more.
+/// A backlog that takes at least 0.1 s to process.
 constexpr Seq kManyRecords = 4000;
-/// The main thread goes first where processors are short.
+/// Gives the main thread priority when CPU time is scarce.
 constexpr int kNiceness = 5;
-/// Daemons that ended in a row at one record, before it is skipped, and before history is off.
+/// Consecutive crashes at one record after which it is skipped, and after which the history is
+/// disabled.
 constexpr unsigned kSkipAfter = 2;
 constexpr unsigned kOffAfter = 3;
 
-/// Since 1970, like the times of records.
+/// Returns microseconds since the Unix epoch, the time base of journal records.
 std::int64_t wall_us() {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
@@ -84,8 +85,8 @@ void HistoryThread::stop(std::int64_t patience_ms, const std::function<void()>& 
 void HistoryThread::redact(std::vector<std::string> globs) {
   const std::lock_guard lock(mutex_);
   redact_ = std::move(globs);
-  // The thread sees this before it reads a record that was appended later, because the journal
-  // releases the record's Seq afterwards.
+  // The history thread sees this store before it reads any record appended later, because the
+  // journal publishes that record's sequence number with a subsequent release store.
   redact_is_new_.store(true, std::memory_order_release);
 }
 
@@ -94,7 +95,7 @@ void HistoryThread::take_redaction(store::HistoryWriter& writer) {
   {
     const std::lock_guard lock(mutex_);
     redact_is_new_.store(false, std::memory_order_relaxed);
-    options_.redact = redact_;  // the next writer's, too
+    options_.redact = redact_;  // Also applies to future writers.
   }
   writer.redact(options_.redact);
 }
@@ -119,7 +120,7 @@ bool HistoryThread::sleep(std::int64_t milliseconds) {
 }
 
 bool HistoryThread::moves() {
-  constexpr std::chrono::seconds kStill(30);  // one sync takes 12 s on a disk that others fill
+  constexpr std::chrono::seconds kStill(30);  // A single fsync can take 12 s on a busy disk.
   if (failing() || off()) return false;
   const auto now = std::chrono::steady_clock::now();
   const Seq durable = durable_seq();
@@ -147,9 +148,10 @@ void HistoryThread::wait_for_records(const Pace& pace) {
 
 void HistoryThread::run() {
   (void)pthread_setname_np(pthread_self(), "vxs-history");
-  (void)::setpriority(PRIO_PROCESS, 0, kNiceness);  // of this thread
+  // On Linux, this affects only the calling thread.
+  (void)::setpriority(PRIO_PROCESS, 0, kNiceness);
   watch_deaths();
-  // A repository that cannot be written is tried again; the journal keeps what it needs meanwhile.
+  // Retry if the repository cannot be written. The journal retains the records in the meantime.
   while (!run_writer() && (std::exchange(is_written_anew_, false) || sleep(kRetryPauseMs))) {
   }
   deaths_.reset();
@@ -166,7 +168,8 @@ bool HistoryThread::fail(const store::HistoryError& error) {
       rest_for_room(missing);
       return false;
     }
-    // There is room for a whole tree, but again not for the pack of what waits.
+    // There is enough space for a full tree. If the pack of pending changes has failed again and
+    // still does not fit, replace those changes with a gap commit.
     const bool fits = room_.refused() <= room_.space(options_.repository).free;
     if (failing() && !fits) skip_ = "not enough disk space for these changes";
   }
@@ -180,8 +183,8 @@ bool HistoryThread::fail(const store::HistoryError& error) {
 }
 
 std::uint64_t HistoryThread::missing_room() {
-  // A small node takes more in Git than in memory: an object, its place in an index, and a line
-  // each in its directory and .meta.
+  // A small node needs more space in Git than in memory: an object, a pack index entry, a tree
+  // entry and a line in .meta.
   constexpr std::uint64_t kGitBytesPerHeapByte = 2;
   std::uint64_t needed = 0;
   if (pin_tree()) {
@@ -189,7 +192,8 @@ std::uint64_t HistoryThread::missing_room() {
     unpin_tree();
   }
   const store::Space space = env_.space(options_.repository);
-  // Twice what stays free, so that history does not rest again soon; but no more than can be free.
+  // Require twice the keep-free amount, so that the history is not suspended again soon. Cap the
+  // extra margin so that the target stays reachable.
   const std::uint64_t kept = room_.kept(space);
   const std::uint64_t usable = space.total - std::min(space.total, kept);
   needed += kept + std::min(room_.keep().bytes(space), usable / 4);
@@ -243,7 +247,7 @@ bool HistoryThread::is_hopeless(Seq seq) {
 bool HistoryThread::run_writer() {
   if (is_hopeless(HistoryDeaths::kOpening)) return true;
   note_position(HistoryDeaths::kOpening);
-  // Also while history rests: this removes packs that were joined, and so makes room.
+  // Open the writer even while suspended: opening deletes superseded packs, which frees space.
   auto writer = store::open_history_writer(room_, options_);
   if (!writer) return fail(writer.error());
   if (is_hopeless((*writer)->durable_seq() + 1)) return true;
@@ -251,7 +255,7 @@ bool HistoryThread::run_writer() {
   if (resting()) {
     if (missing_room() != 0) return false;
     rested_to_ = journal_.safe_seq();
-    state_.store(State::kFailing);  // until something was written
+    state_.store(State::kFailing);  // Cleared by the first successful write.
   }
   const bool ended = follow(**writer);
   unpin_tree();
@@ -265,8 +269,8 @@ bool HistoryThread::publish(store::HistoryWriter& writer) {
   return true;
 }
 
-/// That a repository can be opened is no success yet: something has to be written, or there is
-/// nothing left to write.
+/// Ends the failing state. Called after a successful write or when nothing is left to write; merely
+/// opening the repository does not prove that it is writable.
 void HistoryThread::note_success() {
   if (failing()) {
     state_.store(State::kWriting);
@@ -298,7 +302,7 @@ tl::expected<bool, store::HistoryError> HistoryThread::maintain(store::HistoryWr
   const auto more = writer.maintain();
   orders_.look_at(writer.stats());
   if (!more && more.error().kind == store::HistoryError::Kind::kDamaged) {
-    // Logged once for each pack, which the writer leaves alone from then on.
+    // Logged once per damaged pack, because the writer skips that pack afterwards.
     hooks_.say(true, fmt::format("history maintenance failed: {}. New changes are still recorded; "
                                  "run `vxs fsck` to check the repository",
                                  more.error().message));
@@ -325,11 +329,12 @@ bool HistoryThread::begin_empty(store::HistoryWriter& writer, Seq from, Seq begi
   const auto tail = store::open_tail(env_, journal_, perms_, beginning);
   auto next = tail->next(begin);
   if (next == store::JournalTail::Next::kBegins) next = tail->next(begin);
-  if (next == store::JournalTail::Next::kEnd) {  // it is not safe yet: the next look finds it
+  // The record is not durable yet, so try again later.
+  if (next == store::JournalTail::Next::kEnd) {
     (void)sleep(kBusyPauseMs);
     return true;
   }
-  // There is no start where the journal took nothing when that daemon began.
+  // The start record is missing if the journal was not writable when that daemon started.
   if (!begun) return take_snapshot(writer, from);
   if (!*begun) return fail(begun->error());
   if (!publish(writer)) return false;
@@ -345,7 +350,7 @@ bool HistoryThread::pin_tree() {
     snapshot_ = pinned;
     wake_.notify_all();
   });
-  // An orderly stop waits for the tree, as it does for every safe record.
+  // A clean shutdown waits for the tree, just as it waits for all durable records.
   std::unique_lock lock(mutex_);
   wake_.wait(lock, [this] { return snapshot_.has_value() || abandoned_.load(); });
   tree_ = std::exchange(snapshot_, std::nullopt);
@@ -361,13 +366,13 @@ void HistoryThread::unpin_tree() {
 bool HistoryThread::complete_summary(store::HistoryWriter& writer, const store::JournalTail& tail,
                                      Pace& pace) {
   if (!writer.lacks_summary()) {
-    unpin_tree();  // another boot began empty meanwhile
+    unpin_tree();  // A reset to the empty tree may have made the pinned tree unnecessary.
     return true;
   }
   if (!tree_ && !pin_tree()) return true;
   if (tail.position() <= tree_->seq) return true;
   tl::expected<void, store::HistoryError> done;
-  // Otherwise the tail was ahead of the main thread: the next tree is newer.
+  // If the tail is already past the pinned tree, discard the tree and pin a newer one next time.
   if (tail.position() == tree_->seq + 1) {
     take_redaction(writer);
     done = writer.complete(*tree_->tree, tree_->seq, tree_->time_us, tree_->domains);
@@ -388,9 +393,9 @@ HistoryThread::Gap HistoryThread::explain_gap(Seq from, std::uint64_t missing) c
 }
 
 bool HistoryThread::take_snapshot(store::HistoryWriter& writer, Seq from) {
-  if (!pin_tree()) return true;  // the next start asks again
+  if (!pin_tree()) return true;  // The next start handles the gap.
   const HistorySnapshot snapshot = *tree_;
-  if (!skip_.empty() && snapshot.seq < from) {  // there is no record to be skipped
+  if (!skip_.empty() && snapshot.seq < from) {  // There are no records to skip.
     unpin_tree();
     return true;
   }
@@ -419,7 +424,7 @@ tl::expected<HistoryThread::Found, store::HistoryError> HistoryThread::read_reco
     added = writer.add(record);
   };
   for (int i = 0; i < kRecordsPerLook; ++i) {
-    if (abandoned_.load(std::memory_order_relaxed)) break;  // one record can take long
+    if (abandoned_.load(std::memory_order_relaxed)) break;  // A single record can be slow.
     if (tail.position() == beginning_.anew_from) return Found::kGap;
     const auto next = tail.next(add);
     if (!added) return tl::unexpected(added.error());
@@ -454,7 +459,9 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
     if (!complete_summary(writer, *tail, pace)) return false;
     writer.note_lag(pace.lag().count());
     orders_.carry_out(writer);
-    const bool stopping = is_stopping();  // before the look, which finds all that came before it
+    // Read the flag first, so that the batch includes every record appended before the stop
+    // request.
+    const bool stopping = is_stopping();
     const auto found = !skip_.empty() ? Found::kGap : read_records(writer, *tail, pace);
     if (!found) return fail(found.error());
     if (abandoned_.load(std::memory_order_relaxed)) return true;
@@ -471,7 +478,7 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
       skip_ = {};
       if (stopping && writer.durable_seq() == before) return true;
       tail = store::open_tail(env_, journal_, perms_, writer.durable_seq() + 1);
-      pace.caught_up();  // the records behind the gap are new to it
+      pace.caught_up();  // Restart the lag measurement after the gap.
     }
     if (*found != Found::kEnd) {
       pace.fell_behind();
@@ -482,7 +489,7 @@ bool HistoryThread::follow(store::HistoryWriter& writer) {
       const auto more = maintain(writer);
       if (!more) return fail(more.error());
       if (*more) {
-        pace.want();  // there is maintenance only while everything is published
+        pace.want();  // Maintenance runs only when everything is published, so publish early.
         continue;
       }
       pace.rest_if_idle(writer);

@@ -1,5 +1,6 @@
-// The thread that turns the journal into Git history (docs/architecture.md, "History"). It follows
-// the journal on its own. The main thread never waits for it, and requests succeed when it fails.
+// The history thread, which converts journal records into Git commits (docs/architecture.md,
+// "History"). It reads the journal asynchronously: the main thread never waits for it, and requests
+// succeed even if the history cannot be written.
 #pragma once
 
 #include <algorithm>
@@ -32,43 +33,49 @@ namespace vxs::daemon {
 
 class Pace;
 
-/// A whole tree for the thread, from the main thread.
+/// A snapshot of the full tree, passed from the main thread to the history thread.
 struct HistorySnapshot {
-  const store::Tree* tree = nullptr;  ///< stays alive and unchanged until Hooks::unpin()
+  const store::Tree* tree = nullptr;  ///< Valid and immutable until Hooks::unpin().
   Seq seq = 0;
   std::int64_t time_us = 0;
-  std::vector<store::DomainLife> domains{};  ///< introduced and not released
+  std::vector<store::DomainLife> domains{};  ///< Domains that are introduced and not yet released.
 };
 
-/// What the repository lacks at a start although the journal has lost nothing.
+/// Describes changes that are missing from the repository at start-up for a reason other than lost
+/// journal records.
 struct HistoryBeginning {
-  /// The tree was taken from this repository and got this Seq: no record is missing before it.
+  /// If the tree was restored from this repository, the sequence number that it was given. No
+  /// records are missing up to that number.
   Seq taken_at = 0;
-  /// History was off for a while, and its newest commits, up to the record before this one, do not
-  /// lead to the present state: one commit with the present tree follows. 0: it was not off.
+  /// Non-zero if the history was disabled for a while. The existing commits, which end just before
+  /// this sequence number, do not lead to the current state, so a snapshot commit is written next.
   Seq anew_from = 0;
-  std::uint64_t missing_records = 0;  ///< that were made while it was off
+  std::uint64_t missing_records = 0;  ///< Records created while the history was disabled.
 };
 
 class HistoryThread {
  public:
   struct Hooks {
-    /// Runs a task on the main thread, soon.
+    /// Schedules a task on the main thread.
     std::function<void(std::function<void()>)> post;
-    /// Main thread: pins the newest safe version and returns it.
+    /// Pins and returns the newest durable version of the tree. Called on the main thread.
     std::function<HistorySnapshot()> pin;
-    /// Main thread: releases that version.
+    /// Releases the pinned version. Called on the main thread.
     std::function<void()> unpin;
-    /// Main thread: the journal need not keep records up to this one for history. Git has them, or
-    /// there is no room for them.
+    /// Reports that the history no longer needs the journal records up to this sequence number,
+    /// because they are in the repository or there is no disk space for them. Called on the main
+    /// thread.
     std::function<void(Seq)> durable;
-    /// Any thread: a sentence for the operator's log.
+    /// Logs a message. May be called on any thread.
     std::function<void(bool error, std::string sentence)> say;
   };
 
-  /// `deaths_file` (HistoryDeaths) counts how many daemons in a row ended because of this thread,
-  /// at the same record. After two, the present records become one gap commit. After a third,
-  /// history is off until an orderly stop or another version. Empty: nothing is counted.
+  /// `env` and `journal` must outlive this object.
+  ///
+  /// `crash_count_file` records how many times in a row this thread crashed the daemon at the same
+  /// record (see HistoryCrashCounter). After two crashes, the pending records are replaced by one
+  /// gap commit. After three, the history is disabled until a clean shutdown or an upgrade. An
+  /// empty path disables crash counting.
   HistoryThread(store::Env& env, store::HistoryOptions options, const store::Journal& journal,
                 Hooks hooks, std::string deaths_file = {});
   ~HistoryThread();
@@ -76,59 +83,61 @@ class HistoryThread {
   HistoryThread& operator=(const HistoryThread&) = delete;
 
   void start(HistoryBeginning beginning = {});
-  /// Publishes all records that are safe now, then ends the thread. Gives up after `patience_ms`,
-  /// and after a twentieth of that if thousands of records are left then: the next start goes on
-  /// with them. Calls `pump` on the main thread meanwhile, so that posted tasks run.
+  /// Publishes all records that are currently durable and stops the thread. Waits at most
+  /// `timeout_ms`, or a twentieth of that if thousands of records are still unread at that point;
+  /// the next start processes the remainder. Calls `pump` repeatedly on the main thread while
+  /// waiting, so that posted tasks can run.
   void stop(std::int64_t patience_ms, const std::function<void()>& pump);
 
-  /// Makes the records that are safe now visible in Git within a moment: for a reader of the
-  /// history, or a guest that waits for room in the journal. Otherwise it takes up to
-  /// Pace::kPublishAfter. Any thread.
+  /// Requests that all currently durable records be published promptly instead of within
+  /// PublishScheduler::kPublishInterval. Used when a client is about to read the history or a guest
+  /// is waiting for journal space. May be called on any thread.
   void publish_soon();
-  /// How much of its file system history leaves free, from the next write on. Any thread.
+  /// Sets how much disk space the history leaves free, effective from the next write. May be called
+  /// on any thread.
   void keep_free(store::KeepFree keep) noexcept { room_.set(keep); }
-  /// The journal is on the same file system and may grow to `budget` bytes: history leaves them to
-  /// it. Before start().
+  /// Reserves disk space for a journal that is on the same file system and may grow to `budget`
+  /// bytes. Must be called before start().
   void leave_to_journal(std::uint64_t budget) {
     room_.reserve([this, budget] { return budget - std::min(budget, journal_.bytes()); });
   }
-  /// Sets HistoryOptions::redact for every record that is appended from now on, and for earlier
-  /// ones that the thread has not read yet. Main thread.
+  /// Sets HistoryOptions::redact for all future records, and for existing records that the thread
+  /// has not read yet. Called on the main thread.
   void redact(std::vector<std::string> globs);
 
-  /// What an operator asks of it. Main thread.
+  /// Returns the queue of administrative commands. Called on the main thread.
   [[nodiscard]] HistoryOrders& orders() noexcept { return orders_; }
 
-  /// False if nobody should wait for history: it rests, fails or is off, or it has stood still for
-  /// long. Main thread, after start().
+  /// Returns false if callers should not wait for the history, because it is suspended, failing,
+  /// disabled or has been stalled for a long time. Called on the main thread, after start().
   [[nodiscard]] bool moves();
 
-  // Any thread.
+  // The following accessors may be called on any thread.
   [[nodiscard]] Seq durable_seq() const noexcept {
     return durable_.load(std::memory_order_relaxed);
   }
-  /// True while nothing can be written.
+  /// Returns true while the history cannot be written.
   [[nodiscard]] bool failing() const noexcept {
     return state() == State::kFailing || state() == State::kResting;
   }
-  /// True while it is failing() because its file system has no room. The journal need not keep
-  /// records for it: when there is room again, one gap commit says what is missing.
+  /// Returns true while failing() is caused by low disk space. The journal need not retain records
+  /// for a suspended history: a single gap commit covers them once space is available again.
   [[nodiscard]] bool resting() const noexcept { return state() == State::kResting; }
-  /// True if it ended three daemons in a row. Nothing is written then.
+  /// Returns true if the history is disabled because it crashed the daemon three times in a row.
   [[nodiscard]] bool off() const noexcept { return state() == State::kOff; }
   [[nodiscard]] store::HistoryStats stats() const;
 
  private:
   enum class State : std::uint8_t { kWriting, kFailing, kResting, kOff };
-  /// What the journal has next.
+  /// The outcome of reading a batch of journal records.
   enum class Found : std::uint8_t {
-    kMore,  ///< perhaps more records
-    kEnd,   ///< nothing that is safe
-    kGap,   ///< something that cannot become single commits: see cross_gap()
+    kMore,  ///< More records may be available.
+    kEnd,   ///< All durable records have been read.
+    kGap,   ///< The next records cannot be committed individually; see handle_gap().
   };
   struct Gap {
     std::string_view reason;
-    std::uint64_t records = 0;  ///< that are in no commit
+    std::uint64_t records = 0;  ///< Number of records that have no commit.
   };
 
   [[nodiscard]] State state() const noexcept { return state_.load(std::memory_order_relaxed); }
@@ -136,90 +145,96 @@ class HistoryThread {
   void watch_deaths();
   void note_position(Seq seq) noexcept;
   [[nodiscard]] unsigned deaths_at(Seq seq) const noexcept;
-  /// True if it ended too many daemons at this record to try again. Returns only when the daemon
-  /// stops then.
+  /// If the thread has crashed too often at `seq`, disables the history, blocks until shutdown and
+  /// returns true. Otherwise returns false immediately.
   [[nodiscard]] bool is_hopeless(Seq seq);
 
-  // Functions that return a bool return false after an error, which was logged: the repository is
-  // to be opened again. Otherwise they say what they return.
+  // Unless documented otherwise, the functions below that return bool return false after an error.
+  // The error has already been logged, and the repository must be reopened.
 
   /// Opens the repository and follows the journal until the daemon stops.
   bool run_writer();
   bool follow(store::HistoryWriter& writer);
-  /// Gives the writer the next records of `tail`, up to 512.
+  /// Passes up to 512 records from `tail` to the writer.
   tl::expected<Found, store::HistoryError> read_records(store::HistoryWriter& writer,
                                                         store::JournalTail& tail, Pace& pace);
-  /// Publishes what was read if it is time to. `last`: the thread ends then.
+  /// Publishes the added records if publication is due. `last` means that the thread is about to
+  /// exit.
   bool publish_if_due(store::HistoryWriter& writer, Found found, bool last, Pace& pace);
   bool publish(store::HistoryWriter& writer);
-  /// If the writer lacks a summary, completes it with a pinned tree as soon as `tail` has come to
-  /// that tree's last record.
+  /// If the writer lost an aggregate commit in a crash, pins the current tree and writes it as a
+  /// snapshot once `tail` has reached that tree's sequence number.
   bool complete_summary(store::HistoryWriter& writer, const store::JournalTail& tail, Pace& pace);
-  /// Gives the writer the patterns of the last redact(). Call it before each record and each tree.
+  /// Passes the patterns from the latest redact() call to the writer. Must be called before adding
+  /// each record or tree.
   void take_redaction(store::HistoryWriter& writer);
-  /// One step of maintenance while there is nothing to write. Returns true if there is more to do.
+  /// Runs one maintenance step while the writer is idle. Returns true if more work remains.
   tl::expected<bool, store::HistoryError> maintain(store::HistoryWriter& writer);
-  /// One commit for all records from the next one of `tail` up to a tree: the empty one if another
-  /// boot began with it, else the present one.
+  /// Writes one commit in place of the records starting at the position of `tail`. The commit holds
+  /// the empty tree if a later boot started with one, and the current tree otherwise.
   bool cross_gap(store::HistoryWriter& writer, const store::JournalTail& tail);
   bool begin_empty(store::HistoryWriter& writer, Seq from, Seq beginning);
   bool take_snapshot(store::HistoryWriter& writer, Seq from);
   [[nodiscard]] Gap explain_gap(Seq from, std::uint64_t missing) const;
 
-  /// Replaces `tree_` by the main thread's newest safe tree. Returns false if the thread is to end.
+  /// Replaces `tree_` with the main thread's newest durable tree. Returns false if the thread must
+  /// exit.
   bool pin_tree();
   void unpin_tree();
-  /// Logs and publishes how far the writer is.
+  /// Logs quota warnings and passes the writer's progress and statistics to the main thread.
   void report(store::HistoryWriter& writer);
   void note_success();
-  /// Logs the first of several errors. Returns false.
+  /// Handles a writer error, logging only the first of a series. Always returns false.
   bool fail(const store::HistoryError& error);
-  /// How many bytes have to become free before history goes on: twice what is to stay free, and
-  /// room for a whole tree.
+  /// Returns how many more bytes must be freed before the history can resume. Resuming needs twice
+  /// the keep-free amount plus space for a full tree.
   std::uint64_t missing_room();
   void rest_for_room(std::uint64_t missing);
   [[nodiscard]] bool is_stopping() const;
-  /// A twentieth of stop()'s patience is over, and there is still much to read.
+  /// Returns true if a twentieth of the stop() timeout has elapsed and many records are still
+  /// unread.
   [[nodiscard]] bool is_too_far_behind(const store::JournalTail& tail) const;
-  /// Sleeps, or returns false at once when the daemon stops.
+  /// Sleeps for the given time. Returns false immediately if the daemon is stopping.
   bool sleep(std::int64_t milliseconds);
-  /// Sleeps until there may be something to do.
+  /// Sleeps until the next journal poll, a publish request or shutdown.
   void wait_for_records(const Pace& pace);
-  /// Tells `pace` of a publish_soon() since the last call.
+  /// Forwards a pending publish_soon() request to `scheduler`.
   void take_wish(Pace& pace);
 
   store::Env& env_;
-  store::KeepFreeEnv room_;  ///< what all of history is written through
+  store::KeepFreeEnv room_;  ///< Enforces keep-free; used for all history writes.
   const store::Journal& journal_;
   Hooks hooks_;
   std::string deaths_file_;
   std::thread thread_;
   std::atomic<Seq> durable_{0};
   std::atomic<State> state_{State::kWriting};
-  std::atomic<bool> redact_is_new_{false};  ///< take_redaction() has not seen redact_ yet
-  std::atomic<bool> stopping_{false};       ///< becomes true while mutex_ is held
+  std::atomic<bool> redact_is_new_{false};  ///< redact_ has not been applied to the writer yet.
+  std::atomic<bool> stopping_{false};       ///< Set while holding mutex_.
   std::atomic<bool> ended_{false};
   HistoryOrders orders_;
-  std::atomic<bool> abandoned_{false};  ///< patience is over: end at the next record
+  std::atomic<bool> abandoned_{false};  ///< Exit at the next record without publishing.
 
-  // Used by the main thread, for moves().
-  Seq seen_ = 0;  ///< durable_seq() at the last call
+  // Main thread only; used by is_progressing().
+  Seq seen_ = 0;  ///< durable_seq() at the previous call.
   std::chrono::steady_clock::time_point moved_at_;
 
-  // Used by the history thread.
+  // History thread only.
   store::HistoryOptions options_;
   store::PermTable perms_;
   HistoryBeginning beginning_;
-  std::unique_ptr<HistoryDeaths> deaths_;  ///< none: nothing is counted
-  bool is_written_anew_ = false;           ///< the next writer goes on at once
-  std::string_view skip_;                ///< why the next records are not to be read; "": they are
-  Seq rested_to_ = 0;                    ///< the journal's last record when there was room again
-  std::optional<HistorySnapshot> tree_;  ///< pinned until unpin_tree()
+  std::unique_ptr<HistoryDeaths> deaths_;  ///< Null if crash counting is disabled.
+  /// The history was rewritten, so reopen the writer without the retry delay.
+  bool is_written_anew_ = false;
+  /// If not empty, the reason for replacing the next records with a gap commit.
+  std::string_view skip_;
+  Seq rested_to_ = 0;  ///< The journal's last durable record when the latest suspension ended.
+  std::optional<HistorySnapshot> tree_;  ///< Pinned until unpin_tree().
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;
-  std::chrono::steady_clock::time_point hurry_at_;  // guarded by mutex_: is_too_far_behind()
-  bool wanted_ = false;                             // guarded by mutex_: publish_soon() was called
+  std::chrono::steady_clock::time_point hurry_at_;  // guarded by mutex_; see is_too_far_behind()
+  bool wanted_ = false;                             // guarded by mutex_; set by publish_soon()
   std::optional<HistorySnapshot> snapshot_;         // guarded by mutex_
   std::vector<std::string> redact_;                 // guarded by mutex_
   store::HistoryStats stats_;                       // guarded by mutex_

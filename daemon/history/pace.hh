@@ -1,5 +1,5 @@
-// Decides by the clock when history publishes, how far it lags behind the journal, and when it
-// rests.
+// Timing policy of the history thread: when to publish, how far the history lags behind the
+// journal, and when to release memory.
 #pragma once
 
 #include <algorithm>
@@ -14,44 +14,44 @@
 
 namespace vxs::daemon {
 
-/// Of one HistoryWriter, from the moment it was opened. One thread.
+/// Tracks one HistoryWriter from the time it is opened. Not thread-safe.
 class Pace {
  public:
-  /// The interval between publications unless want() is called. It is long because each publication
-  /// costs a pack, an index and several syncs, however little it holds.
+  /// The default interval between publications. It is long because each publication costs a pack,
+  /// an index and several syncs, regardless of its size.
   static constexpr std::chrono::seconds kPublishAfter{10};
-  /// The shortest interval between publications after want().
+  /// The minimum interval between publications after request_publish().
   static constexpr std::chrono::milliseconds kWantedAfter{250};
   static constexpr std::chrono::milliseconds kBetweenLooks{200};
   static constexpr std::chrono::seconds kIdleAfter{1};
-  /// After so many records the heap's free pages are given back as well. Other threads that
-  /// allocate memory wait meanwhile.
+  /// After this many records, an idle writer also returns free heap pages to the kernel. Trimming
+  /// blocks allocations in other threads, so it is not done after every burst.
   static constexpr std::uint64_t kRecordsWorthTrimming = 1000;
 
-  /// A record goes to the writer.
+  /// Call when a record is added to the writer.
   void add_record() {
     ++records_;
     add();
   }
-  /// Something else goes to the writer.
+  /// Call when the writer gets unpublished data other than a record.
   void add() {
     if (!unpublished_since_) unpublished_since_ = Clock::now();
   }
-  /// Asks for an early publication of the records that are in the journal now.
+  /// Requests early publication of the records that are currently in the journal.
   void want() noexcept { wanted_ = true; }
-  /// `all`: the writer had every record that was in the journal.
+  /// Call when publishing. `all` means that the writer has received every record in the journal.
   void published(bool all) {
     unpublished_since_.reset();
     active_at_ = published_at_ = Clock::now();
     if (all) wanted_ = false;
   }
   [[nodiscard]] bool has_unpublished() const noexcept { return unpublished_since_.has_value(); }
-  /// REQUIRES has_unpublished().
+  /// REQUIRES: has_unpublished().
   [[nodiscard]] bool is_due() const {
     assert(has_unpublished());
     return Clock::now() >= due_at();
   }
-  /// How long to wait for more records.
+  /// Returns how long to wait before polling the journal again.
   [[nodiscard]] std::chrono::milliseconds pause() const {
     using std::chrono::ceil;
     using std::chrono::milliseconds;
@@ -59,10 +59,10 @@ class Pace {
     return std::clamp(ceil<milliseconds>(due_at() - Clock::now()), milliseconds(1), kBetweenLooks);
   }
 
-  /// A look at the journal came to its end.
+  /// Call when a batch reaches the end of the journal.
   void caught_up() noexcept { behind_since_.reset(); }
-  /// A look did not come to the end. Lag begins with the first of them: what a single look finds is
-  /// no lag, however slow the machine was before it.
+  /// Call when a batch does not reach the end of the journal. Lag is measured from the first such
+  /// batch, so a backlog that fits into one batch never counts as lag, even on a slow machine.
   void fell_behind() {
     if (!behind_since_) behind_since_ = Clock::now();
   }
@@ -72,7 +72,7 @@ class Pace {
                                                                   : Clock::duration::zero());
   }
 
-  /// Gives back the memory that records took, once after each burst of them.
+  /// Releases the writer's buffers once after each burst of activity.
   void rest_if_idle(store::HistoryWriter& writer) {
     if (!active_at_ || Clock::now() - *active_at_ < kIdleAfter) return;
     active_at_.reset();
@@ -90,12 +90,13 @@ class Pace {
 
   Time unpublished_since_;
   Clock::time_point published_at_{};
-  /// At first, because the daemon before this one may have died without publishing: history moves
-  /// on even if all of them live for less than kPublishAfter.
+  /// Initially true, because the previous daemon may have crashed without publishing. This lets the
+  /// history advance even if every daemon runs for less than kPublishInterval.
   bool wanted_ = true;
   Time behind_since_;
-  Time active_at_ = Clock::now();                  ///< none: the writer rests
-  std::uint64_t records_ = kRecordsWorthTrimming;  ///< since it rested. Opening it counts as many.
+  Time active_at_ = Clock::now();  ///< Empty once the memory has been released.
+  /// Records added since memory was last released. Opening the writer counts as a large burst.
+  std::uint64_t records_ = kRecordsWorthTrimming;
 };
 
 }  // namespace vxs::daemon

@@ -1,4 +1,4 @@
-// Numbers as Git's packs and indexes have them: the highest byte first.
+// Big-endian integer encoding, as used in Git pack and index files.
 #pragma once
 
 #include <array>
@@ -20,7 +20,7 @@ inline void append_be64(std::string& out, std::uint64_t value) {
   append_be32(out, static_cast<std::uint32_t>(value));
 }
 
-/// REQUIRES: 4 bytes (8) lie at `at`.
+/// Decodes the integer at `offset`. REQUIRES: `bytes` has 4 bytes (8 for be64) at that offset.
 [[nodiscard]] inline std::uint32_t be32(std::string_view bytes, std::size_t at = 0) noexcept {
   assert(at + 4 <= bytes.size());
   std::uint32_t value = 0;

@@ -38,7 +38,7 @@ bool is_below(std::string_view path, std::string_view directory) noexcept {
                               path[directory.size()] == '/');
 }
 
-/// Finds the paths at which two trees differ.
+/// Compares two Git trees and emits a key for each Xenstore path that differs.
 class TreePaths {
  public:
   TreePaths(const ReadObject& read, const std::function<void(const CommitKey&)>& found)
@@ -59,7 +59,7 @@ class TreePaths {
 
  private:
   struct Step {
-    std::string path;  ///< "" is the root
+    std::string path;  ///< Empty for the root.
     ObjectId before, now;
   };
 
@@ -70,7 +70,7 @@ class TreePaths {
 
   void say(Kind kind, const std::string& path) { found_({kind, path.empty() ? "/" : path}); }
 
-  /// Both are in git's order.
+  /// Compares two tree objects, whose entries are in Git's sort order.
   HistoryResult<void> compare_entries(const std::string& path, std::string_view before,
                                       std::string_view now) {
     const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
@@ -107,7 +107,8 @@ class TreePaths {
     } else if (entry.name == ".meta") {
       return compare_lines(path, was, is);
     } else if (is_hashed_name(entry.name) || (!is_both && is_bucket_name(entry.name))) {
-      say(Kind::kAll, path);  // the names are not in the tree, or are many
+      // A hashed name hides the real name, and a whole bucket has too many names to list.
+      say(Kind::kAll, path);
     } else if (is_both && entry.mode == EntryMode::kDirectory) {
       steps_.push_back({is_bucket_name(entry.name) ? path : below(path, entry.name), was, is});
     } else {
@@ -116,7 +117,7 @@ class TreePaths {
     return {};
   }
 
-  /// A line of `.meta` is of the directory itself, or of a leaf in it.
+  /// Compares two `.meta` blobs. Each line describes the directory itself or one of its leaves.
   HistoryResult<void> compare_lines(const std::string& path, const ObjectId& was,
                                     const ObjectId& is) {
     std::string before, now;
@@ -146,7 +147,7 @@ class TreePaths {
   std::vector<Step> steps_;
 };
 
-/// Reads the trailers of a message, once.
+/// Parses the trailers of a commit message in a single pass and emits their keys.
 class Trailers {
  public:
   explicit Trailers(const std::function<void(const CommitKey&)>& found) : found_(found) {}
@@ -164,8 +165,9 @@ class Trailers {
   Seq seq = 0, epoch = 0;
   std::optional<std::int64_t> time_us;
   bool is_folded = false;
-  bool lists_all = true;   ///< "… and 12 more" is nowhere
-  bool says_what = false;  ///< it lists nodes, or changed none
+  bool lists_all = true;  ///< False if the list is truncated ("… and 12 more").
+  /// True if the message lists changed nodes or the commit is known to change none.
+  bool says_what = false;
 
  private:
   void take(std::string_view name, std::string_view text) {
@@ -202,7 +204,7 @@ class Trailers {
     if (!text.empty() && text[0] >= '0' && text[0] <= '9') found_({Kind::kDomain, text});
   }
 
-  /// "17 pid=812 uid=0 command=xl create"
+  /// Example input: "17 pid=812 uid=0 command=xl create"
   void take_process(std::string_view text) {
     for (const std::string_view key : {"pid", "command"}) {
       const std::string_view value = process_field(text, key);
@@ -212,7 +214,7 @@ class Trailers {
     }
   }
 
-  /// "write /a/b 3→4"
+  /// Example input: "write /a/b 3→4"
   void take_request(std::string_view text) {
     const std::string_view op = take_until(text, ' ');
     const std::string_view path = take_until(text, ' ');
@@ -240,7 +242,7 @@ class Trailers {
   }
 
   const std::function<void(const CommitKey&)>& found_;
-  std::string_view domain_;  // of the record that is being read
+  std::string_view domain_;  // Domain of the record being parsed.
 };
 
 tl::unexpected<HistoryError> not_understood(const ObjectId& id) {
@@ -306,7 +308,8 @@ HistoryResult<LineCommit> read_commit_keys(const ReadObject& read, const ObjectI
     trailers.take(branch->message);
   }
   if (!trailers.lists_all) found({Kind::kValue, kEllipsis});
-  // What a folded commit does not list may have been undone within it.
+  // A change that a squashed commit does not list may have been reverted within that commit, so a
+  // tree comparison would miss it.
   if (!trailers.says_what || (trailers.is_folded && !trailers.lists_all)) {
     found({Kind::kAll, "/"});
   } else if (!trailers.lists_all) {

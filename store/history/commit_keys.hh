@@ -1,4 +1,6 @@
-// What a commit of main can be found by: the nodes that it touched, who made it, which VM it names.
+// Extracts the search keys of a commit on main for the history index: the nodes that it changed,
+// the domain and process that made it, and the VM names and values that it set (docs/git-layout.md,
+// "The index").
 #pragma once
 
 #include <cstdint>
@@ -14,15 +16,18 @@ namespace vxs::store {
 
 struct CommitKey {
   enum class Kind : char {
-    kAll = 'a',      ///< the node `text` and all below it may have come or gone
-    kDomain = 'd',   ///< the domain `text` did it
-    kLate = 'e',     ///< it tells of records that are older than the commits before it; no text
-    kLife = 'l',     ///< the domain `text` was introduced, shut down, resumed or released
-    kMade = 'm',     ///< the node `text` was made, or got its permissions
-    kNamed = 'n',    ///< a VM got the name `text`, as commits show it
-    kProcess = 'p',  ///< "pid=812" or "command=xl" did it, or had it done
-    kValue = 'v',    ///< a node got this value (is_key()); "…": one that is not shown whole
-    kWritten = 'w',  ///< the node `text` got a value
+    kAll = 'a',     ///< The node `text` or any descendant may have been created or removed.
+    kDomain = 'd',  ///< The domain with ID `text` made the change.
+    /// An aggregate commit, whose records may predate earlier commits. `text` is empty.
+    kLate = 'e',
+    kLife = 'l',     ///< The domain with ID `text` was introduced, shut down, resumed or released.
+    kMade = 'm',     ///< The node `text` was created or its permissions changed.
+    kNamed = 'n',    ///< A VM was named `text`, formatted as in commit messages.
+    kProcess = 'p',  ///< This process ("pid=812" or "command=xl") or its child made the change.
+    /// A node was set to the value `text` (see is_indexed_value()). "…" stands for any value that
+    /// the message does not show in full.
+    kValue = 'v',
+    kWritten = 'w',  ///< The node `text` was written.
   } kind = Kind::kAll;
   std::string_view text;
 
@@ -31,35 +36,35 @@ struct CommitKey {
   }
 };
 
-/// Whether a value that commits show so is a key. Numbers are not: there is one in most commits,
-/// and they are seldom looked for.
+/// Returns true if a value, formatted as in commit messages, is indexed. Numbers are not, because
+/// most commits contain one and they are rarely searched for.
 [[nodiscard]] bool is_key(std::string_view shown) noexcept;
 
-/// Whether a key is one that is looked for.
+/// A predicate that selects the keys that a query is interested in.
 using KeyTest = std::function<bool(const CommitKey&)>;
 
-/// True if the commits of this key may have changed the node at `path`, or one below it. With "/"
-/// lives of domains, too, which the root's tree has.
+/// Returns true if a commit with this key may have changed the node at `path` or one of its
+/// descendants. Domain events match the path "/", because they are stored in the root tree.
 [[nodiscard]] bool may_touch(const CommitKey& key, std::string_view path) noexcept;
 
-/// What a walk wants to know of a commit before it reads it.
+/// The metadata needed to walk a commit chain without reading each commit object.
 struct LineCommit {
   ObjectId id;
-  ObjectId parent;                  ///< the first one; null: none
-  Seq seq = 0;                      ///< `Seq:` or `After-Seq:`
-  std::int64_t time_us = 0;         ///< when it happened
-  std::int64_t committer_time = 0;  ///< s
-  Seq epoch = 0;                    ///< `Previous-Epoch:`
+  ObjectId parent;                  ///< First parent; null for a root commit.
+  Seq seq = 0;                      ///< From `Seq:` or `After-Seq:`.
+  std::int64_t time_us = 0;         ///< Time of the change, since the Unix epoch.
+  std::int64_t committer_time = 0;  ///< Seconds since the Unix epoch.
+  Seq epoch = 0;                    ///< From `Previous-Epoch:`; 0 if absent.
 };
 
-/// Reads an object of the repository.
+/// Reads an object from the repository into `out`.
 using ReadObject =
     std::function<HistoryResult<void>(const ObjectId& id, ObjectType type, std::string& out)>;
 
-/// Calls `found` for each key of a commit whose bytes are `text`, for some more than once; a key's
-/// text is there until `found` returns. What a merge brought in counts as the merge's. Trees are
-/// read only where the message does not list all that was done. Errors: kDamaged, and those of
-/// `read`.
+/// Parses the commit object `text` and calls `on_key` for each of its keys, possibly more than once
+/// per key. CommitKey::text is valid only during the call. The changes of a merged transaction are
+/// attributed to the merge commit. Trees are read only if the message does not list every change.
+/// Errors: kDamaged, or any error from `read`.
 [[nodiscard]] HistoryResult<LineCommit> read_commit_keys(
     const ReadObject& read, const ObjectId& id, std::string_view text,
     const std::function<void(const CommitKey&)>& found);

@@ -30,7 +30,7 @@ void append_trailer(std::string& out, std::string_view name, std::uint64_t numbe
   append_trailer(out, name, std::to_string(number));
 }
 
-/// The two trailers that every commit begins with.
+/// Appends the sequence number and time trailers, which come first in every commit.
 void append_moment(std::string& out, std::string_view name, Seq seq, std::int64_t time_us) {
   append_trailer(out, name, seq);
   out += "Time: ";
@@ -59,7 +59,7 @@ std::string_view verb(const ShownChange& change) {
   return "perms";
 }
 
-// "write PATH OLD→NEW"
+// Appends a request in the form "write PATH OLD→NEW".
 void append_request(std::string& out, const ShownChange& change, std::string_view path) {
   out += verb(change);
   out += ' ';
@@ -357,7 +357,7 @@ std::string plain_word(std::string_view text) {
 }
 
 std::string_view text_trailer(std::string_view message, std::string_view name) noexcept {
-  // Trailers follow the first empty line; names of ours never begin a line before it.
+  // Trailers start after the first empty line, so skip the subject.
   for (std::size_t at = message.find("\n\n"); at != std::string_view::npos;
        at = message.find('\n', at + 1)) {
     const std::string_view line = message.substr(at + 1);
@@ -374,7 +374,7 @@ Seq newest_seq_trailer(std::string_view message) noexcept {
 }
 
 Seq first_seq_trailer(std::string_view message, Seq seq) noexcept {
-  const std::uint64_t first = number_trailer(message, "Squashed");  // "1235..1250 16"
+  const std::uint64_t first = number_trailer(message, "Squashed");  // For example, "1235..1250 16".
   return first == 0 ? seq : first;
 }
 

@@ -1,5 +1,8 @@
-// The words of a commit: subject and trailers (docs/git-layout.md, "Commits").
-// Nothing a guest chose gets in unescaped.
+// Builds and parses commit messages, which consist of a subject and trailers (docs/git-layout.md,
+// "Commits"). All guest-controlled text is escaped.
+//
+// The structs in this file only refer to their strings and spans, which the caller must keep alive.
+// Times are in microseconds since the Unix epoch.
 #pragma once
 
 #include <cstdint>
@@ -13,16 +16,17 @@
 
 namespace vxs::store {
 
-/// One change as a message shows it.
+/// One change, formatted for a commit message.
 struct ShownChange {
   ChangeKind kind = ChangeKind::kWrite;
   bool implicit = false;
-  bool parent_became = false;  ///< kCreate: its parent was a file
+  bool parent_became = false;  ///< For kCreate: the parent was a leaf before this change.
   std::string_view path;
-  std::string value;  ///< "3", "3→4" or permissions, ready to print
+  std::string value;  ///< Printable text: "3", "3→4" or a permission list.
 };
 
-/// What a commit is, beyond its changes.
+/// The role of a commit. kBranch is a transaction committed on its base, kMerge merges that commit
+/// into main, and kConflict is a failed transaction.
 enum class MessageKind : std::uint8_t { kOrdinary, kBranch, kMerge, kConflict };
 
 struct MessageParts {
@@ -33,132 +37,143 @@ struct MessageParts {
   bool in_transaction = false;
   TxId tx_id = 0;
   Seq base_seq = 0;
-  Seq base_used = 0;  ///< kBranch, kConflict: 0 if the base itself was used
+  /// For kBranch and kConflict: the commit used instead of the transaction's base, or 0 if the base
+  /// itself was used.
+  Seq base_used = 0;
   std::string_view note;
   std::span<const ShownChange> changes;
   const ConflictRecord* conflict = nullptr;
   std::string_view boot_id;
-  /// Gives a VM's name as messages show it, or "" if it is unknown. nullptr: no names are known.
+  /// Returns a VM's formatted name, or "" if it is unknown. May be null if no names are available.
   const std::function<std::string(DomId)>* name_of = nullptr;
-  std::int64_t time_us = 0;   ///< when it happened
-  std::int64_t since_us = 0;  ///< of a summary's line: its first time
+  std::int64_t time_us = 0;   ///< Time of the record.
+  std::int64_t since_us = 0;  ///< In an aggregate commit, the time of the node's first change.
 };
 
-/// So many `Request:` lines at most, and so many bytes of them.
+/// Limits on the number and total size of the `Request:` lines for one record.
 inline constexpr std::size_t kMaxRequests = 64;
 inline constexpr std::size_t kMaxRequestBytes = 8192;
 
 [[nodiscard]] std::string make_message(const MessageParts& parts);
 
-/// Appends what a folded commit says of one of its records: "Record: SEQ …" and its "Request:"
-/// lines.
+/// Appends the lines that describe one record in a squashed commit: "Record: SEQ …" followed by its
+/// "Request:" lines.
 void append_record_lines(std::string& out, const MessageParts& parts);
 
 struct FoldedParts {
-  const MessageParts& first;  ///< of the first record, with the changes of all
+  const MessageParts& first;  ///< The first record, with the changes of all records.
   Seq last_seq = 0;
   std::int64_t last_us = 0;
-  std::size_t count = 0;   ///< of records
-  bool one_domain = true;  ///< all of them are first.origin.domid's
-  std::string_view lines;  ///< append_record_lines() of each
+  std::size_t count = 0;   ///< Number of records.
+  bool one_domain = true;  ///< True if all records are from first.origin.domid.
+  std::string_view lines;  ///< Output of append_record_lines() for each record.
 };
 [[nodiscard]] std::string make_folded_message(const FoldedParts& parts);
 
-/// Appends "Request: … and 12 more", unless `count` is 0.
+/// Appends "Request: … and 12 more". Does nothing if `count` is 0.
 void append_more_requests(std::string& out, std::size_t count);
 
-/// What guests beyond their share did (summary.hh).
+/// Input for the message of an aggregate commit, which holds the changes of over-quota guests
+/// (summary.hh).
 struct SummaryParts {
-  const MessageParts& first;  ///< with the paths of all nodes
-  Seq after_seq = 0;          ///< newest record whose changes the tree has
-  Seq first_seq = 0;          ///< of the guests' records
+  const MessageParts& first;  ///< Its changes list the paths of all nodes.
+  Seq after_seq = 0;          ///< Newest record included in the tree.
+  Seq first_seq = 0;          ///< First aggregated record.
   Seq last_seq = 0;
   std::int64_t last_us = 0;
   std::uint64_t count = 0;
   bool one_domain = true;
-  std::string_view lines;  ///< append_record_lines() of each node that is listed, and of the rest
+  /// Output of append_record_lines() for each listed node, followed by the counts of unlisted
+  /// nodes.
+  std::string_view lines;
 };
 [[nodiscard]] std::string make_summary_message(const SummaryParts& parts);
 
-/// What happened to a domain (domain_life.hh).
+/// Input for the message of a domain event commit (domain_file.hh).
 struct LifeParts {
   Seq seq = 0;
   std::int64_t time_us = 0;
   DomId domid = 0;
-  std::string_view name{};       ///< from vm_name(); empty if unknown
-  std::string_view incarnation;  ///< "": not known
-  ConnectionId connection = 0;   ///< whose request it was; 0: nobody's
-  std::string_view event;        ///< "shutdown crash"
+  std::string_view name{};       ///< From format_vm_name(); empty if unknown.
+  std::string_view incarnation;  ///< Empty if unknown.
+  ConnectionId connection = 0;   ///< Connection that caused the event; 0 if none.
+  std::string_view event;        ///< For example, "shutdown crash".
   std::string_view boot_id;
 };
 [[nodiscard]] std::string make_life_message(const LifeParts& parts);
 
-/// The message of a split.
+/// Returns the message of a commit that splits the directory `path` into buckets.
 [[nodiscard]] std::string make_split_message(std::string_view path, Seq after_seq,
                                              std::int64_t time_us, std::string_view boot_id);
 
-/// The message of a commit of `minutes` on which main goes on: what was before it is in
-/// refs/epochs/SEQ too, commit by commit.
+/// Returns the message of the rollup/1m commit that ends an epoch and from which main continues.
+/// The epoch's individual commits remain in refs/epochs/SEQ.
 [[nodiscard]] std::string make_epoch_message(Seq after_seq, std::int64_t time_us,
                                              std::string_view boot_id);
-/// The trailer of that one.
+/// The trailer that identifies an end-of-epoch commit.
 inline constexpr std::string_view kPreviousEpoch = "Previous-Epoch";
 
-/// The message of the commit with which `minutes` goes on from `hours`, where its older half went.
+/// Returns the message of the commit that attaches rollup/1m to rollup/1h after the older half of
+/// rollup/1m has been trimmed.
 [[nodiscard]] std::string make_minutes_message(Seq after_seq, std::int64_t time_us,
                                                std::string_view boot_id);
-/// The trailer of that one.
+/// The trailer that identifies a rollup start commit.
 inline constexpr std::string_view kMinutesSince = "Rollup-Start";
-/// True for both: the tree is that of the commit before.
+/// Returns true for an end-of-epoch or rollup start commit. Both have the same tree as their
+/// parent.
 [[nodiscard]] bool is_seam(std::string_view message) noexcept;
 
 struct SnapshotParts {
   Seq seq = 0;
-  bool has_commit = false;  ///< record `seq` has one already: the snapshot is "after" it
+  bool has_commit = false;  ///< Record `seq` already has a commit, so use `After-Seq:`.
   std::int64_t time_us = 0;
-  Seq gap_from = 0;  ///< 0: no gap
+  Seq gap_from = 0;  ///< First missing record; 0 if there is no gap.
   Seq gap_to = 0;
   std::uint64_t changes = 0;
   std::string_view reason;
   std::string_view boot_id;
 };
 [[nodiscard]] std::string make_snapshot_message(const SnapshotParts& parts);
-/// Of a snapshot that is the empty tree with which the state began anew. `gap_from` 0: all that was
-/// before it is there.
+/// Returns the message of a commit that resets the state to the empty tree. `gap_from` is 0 if no
+/// earlier records are missing.
 [[nodiscard]] std::string make_beginning_message(const SnapshotParts& parts);
 
-/// A value as subjects and Request: lines show it: bare or quoted and escaped, cut after 48 bytes.
-/// The paths by which the ends of a device name each other are shorter.
+/// Formats a value for a subject or `Request:` line. The value is quoted and escaped if necessary
+/// and truncated to 48 bytes, which is enough for the paths that link a device's frontend and
+/// backend.
 [[nodiscard]] std::string shown_value(std::string_view value);
-/// How many bytes of a value shown_value() looks at.
+/// The number of bytes of a value that format_value() includes.
 inline constexpr std::size_t kShownValueBytes = 48;
 
-/// The name of a VM as messages show it (`is_shown`: as shown_value() has made it); "" for one that
-/// would say that it is another: "dom7", "daemon", and for what stands in the place of a value.
+/// Formats a VM name for a commit message. `is_formatted` means that `name` has already been
+/// through format_value(). Returns "" for a name that could impersonate another actor ("dom7",
+/// "daemon") and for placeholders such as <redacted>.
 [[nodiscard]] std::string vm_name(std::string_view name, bool is_shown = false);
-/// Origin::started_by, which is escaped already. "" if it is not: a journal may be anybody's.
+/// Returns Origin::started_by, which should already be escaped. Returns "" if it contains
+/// unprintable characters, because the journal may come from an untrusted source.
 [[nodiscard]] std::string_view starter_of(const Origin& origin) noexcept;
-/// The "790" of "pid" in "unit=ssh.service pid=790 command=vif-bridge", as `Connection:` and
-/// `Started-By:` tell of a process; "" if there is none. `command` is last and may have spaces.
+/// Extracts a field from a `Connection:` or `Started-By:` trailer, or returns "" if it is absent.
+/// For example, "pid" in "unit=ssh.service pid=790 command=vif-bridge" gives "790". The `command`
+/// field is always last and may contain spaces.
 [[nodiscard]] std::string_view process_field(std::string_view process,
                                              std::string_view key) noexcept;
-/// A tool that writes one value acts for its caller. Returns `started_by` if `command` is such a
-/// tool and its caller is known, else "".
+/// Tools such as xenstore-write act on behalf of their parent process. Returns `started_by` if
+/// `command` is such a tool and its parent is known, and "" otherwise.
 [[nodiscard]] std::string_view caller_of(std::string_view command,
                                          std::string_view started_by) noexcept;
 
-/// What remains of a host name or an id from outside: letters, digits, `-`, `.`, `_`.
+/// Sanitises an untrusted host name or ID, keeping only letters, digits, `-`, `.` and `_`.
 [[nodiscard]] std::string plain_word(std::string_view text);
 
-/// The number of a trailer ("Seq", "After-Seq") of a message of ours; 0 if it has none.
+/// Returns the value of a numeric trailer such as "Seq", or 0 if it is absent.
 [[nodiscard]] std::uint64_t number_trailer(std::string_view message,
                                            std::string_view name) noexcept;
-/// The newest record whose changes a commit of main has: "Seq" or "After-Seq"; 0: it is none of
-/// ours.
+/// Returns the newest record included in a commit on main, from its "Seq" or "After-Seq" trailer.
+/// Returns 0 if vxenstored did not write the commit.
 [[nodiscard]] Seq newest_seq_trailer(std::string_view message) noexcept;
-/// The Seq of the first record of a commit of main: that of "Squashed", else `seq`.
+/// Returns the first record of a squashed commit, or `seq` for any other commit.
 [[nodiscard]] Seq first_seq_trailer(std::string_view message, Seq seq) noexcept;
-/// The text of a trailer, "" if there is none.
+/// Returns the value of a trailer as a view into `message`, or "" if it is absent.
 [[nodiscard]] std::string_view text_trailer(std::string_view message,
                                             std::string_view name) noexcept;
 

@@ -15,7 +15,7 @@ void append_person(std::string& out, std::string_view role, std::string_view per
   out += " +0000\n";
 }
 
-/// Of "author name <mail> 1700000000 +0000".
+/// Extracts the timestamp from "author name <mail> 1700000000 +0000".
 std::int64_t time_of(std::string_view line) {
   std::int64_t time = 0;
   const std::size_t mail = line.rfind("> ");
@@ -25,7 +25,7 @@ std::int64_t time_of(std::string_view line) {
   return time;
 }
 
-/// Of "committer name <mail@host> 1700000000 +0000".
+/// Extracts the host from "committer name <mail@host> 1700000000 +0000".
 std::string_view host_of(std::string_view line) {
   const std::string_view mail = line.substr(0, line.rfind("> "));
   return mail.substr(std::min(mail.rfind('@'), mail.size() - 1) + 1);
@@ -68,7 +68,8 @@ std::optional<ParsedCommit> parse_commit(std::string_view text) {
     } else if (line.starts_with("author ")) {
       commit.author_time = time_of(line);
       constexpr std::size_t kRole = 7;
-      const std::size_t end = std::max(line.rfind("> "), kRole - 1);  // npos: up to the end
+      // If there is no "> ", this is npos and the author is the rest of the line.
+      const std::size_t end = std::max(line.rfind("> "), kRole - 1);
       commit.author = line.substr(kRole, end + 1 - kRole);
     } else if (line.starts_with("committer ")) {
       commit.committer_time = time_of(line);

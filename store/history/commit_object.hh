@@ -1,4 +1,4 @@
-// A commit object's text, both ways.
+// Serialises and parses Git commit objects. Times are in seconds since the Unix epoch.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@ namespace vxs::store {
 struct CommitText {
   ObjectId tree;
   std::span<const ObjectId> parents;
-  std::string_view author;  ///< "dom5 <dom5@host>"
+  std::string_view author;  ///< For example, "dom5 <dom5@host>".
   std::int64_t author_time = 0;
   std::string_view committer;
   std::int64_t committer_time = 0;
@@ -23,19 +23,20 @@ struct CommitText {
 };
 void append_commit(std::string& out, const CommitText& commit);
 
-/// The daemon of a host as author or committer: "vxenstored <vxenstored@host>".
+/// Returns the daemon's author and committer identity on `host`: "vxenstored <vxenstored@host>".
 [[nodiscard]] std::string daemon_of(std::string_view host);
 
+/// The string views point into the text passed to parse_commit().
 struct ParsedCommit {
   ObjectId tree;
   std::vector<ObjectId> parents;
-  std::string_view author;       ///< into the parsed text: "dom5 <dom5@host>"
-  std::int64_t author_time = 0;  ///< s; 0: there is none
+  std::string_view author;       ///< For example, "dom5 <dom5@host>".
+  std::int64_t author_time = 0;  ///< 0 if absent.
   std::int64_t committer_time = 0;
-  std::string_view host;  ///< of the committer's address; into the parsed text, as the next
+  std::string_view host;  ///< Host part of the committer's address.
   std::string_view message;
 };
-/// Nothing if the text is no commit.
+/// Returns nullopt if `text` is not a valid commit object.
 [[nodiscard]] std::optional<ParsedCommit> parse_commit(std::string_view text);
 
 }  // namespace vxs::store

@@ -26,7 +26,7 @@ void CommitWindow::push(const MainCommit& head) {
   at(count_++) = head;
 }
 
-/// For one more, at either end.
+/// Ensures that one more entry can be added at either end.
 void CommitWindow::make_room() {
   constexpr std::size_t kFewest = 64;
   if (count_ < slots_.size()) return;
@@ -36,10 +36,11 @@ void CommitWindow::make_room() {
   first_ = 0;
 }
 
-// Reads one more commit at the old end; false where there is none.
+// Extends the window by one older commit. Returns false if that is not possible.
 HistoryResult<bool> CommitWindow::extend() {
   if (reached_end_ || count_ >= kReach) return false;
-  // The first parents' chain of the oldest commit leads on, past the commit that a split followed.
+  // Follow first parents from the oldest entry, skipping commits with the same sequence number (the
+  // predecessors of a split commit).
   const MainCommit oldest = at(0);
   ObjectId id = oldest.commit;
   std::string text;
@@ -49,7 +50,7 @@ HistoryResult<bool> CommitWindow::extend() {
       return tl::unexpected(read.error());
     }
     const auto commit = read ? parse_commit(text) : std::nullopt;
-    if (!commit) {  // nobody knows what came before it
+    if (!commit) {  // The commit is damaged, so its ancestors are unreachable.
       reached_end_ = true;
       return false;
     }

@@ -1,4 +1,4 @@
-// Seq -> commit for the newest commits of main: where a transaction's branch begins.
+// Maps sequence numbers to recent commits on main. Used to find the base commit of a transaction.
 #pragma once
 
 #include <cstddef>
@@ -13,39 +13,43 @@ struct MainCommit {
   Seq seq = 0;
   ObjectId commit;
   ObjectId tree;
-  Seq first_seq = 0;  ///< of a folded commit's records; any other: seq
+  Seq first_seq = 0;  ///< First record of a squashed commit; otherwise equal to `seq`.
 };
 
-/// The newest kReach commits of main along first parents. After a restart it is
-/// filled from the repository, only as far back as it is asked for, so that answers do
-/// not depend on restarts.
+/// Covers the newest kCapacity commits on main's first-parent chain. After a restart, older commits
+/// are loaded from the repository on demand, so lookup results do not depend on restarts. Not
+/// thread-safe.
 class CommitWindow {
  public:
   static constexpr std::size_t kReach = 65536;
 
   explicit CommitWindow(ObjectStore& objects) : objects_(objects) {}
 
-  /// Appends main's new head. A head with the Seq of the last one (a split) replaces it.
+  /// Appends the new head of main. If it has the same sequence number as the previous head (as a
+  /// split commit does), it replaces that entry.
   void push(const MainCommit& head);
-  /// The newest commit with a Seq of at most `seq`; the oldest within reach if all are newer. A
-  /// damaged commit is the end of the reach. REQUIRES: !empty(). Error: kIo.
   struct Found : MainCommit {
-    bool older = false;  ///< the next commit on main holds `seq` or an earlier one, folded
+    /// True if record `seq` or an earlier one was squashed into the next commit, so this commit
+    /// predates the requested state.
+    bool older = false;
   };
+  /// Returns the newest commit whose sequence number is at most `seq`, or the oldest commit in the
+  /// window if all are newer. The window ends at a damaged commit. REQUIRES: !empty(). Error: kIo.
   [[nodiscard]] HistoryResult<Found> find(Seq seq);
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
 
  private:
   HistoryResult<bool> extend();
-  /// The commit at `index`, of count_ by rising Seq.
+  /// Returns the commit at `index`, in ascending order of sequence number.
   [[nodiscard]] MainCommit& at(std::size_t index) noexcept {
     return slots_[(first_ + index) & (slots_.size() - 1)];
   }
   void make_room();
 
   ObjectStore& objects_;
-  // A ring in one block of a power of two. As many small ones, made between what each commit takes
-  // and frees, it kept eight times its size of the heap from being given back.
+  // A ring buffer whose size is a power of two. It is a single allocation because many small
+  // blocks, interleaved with each commit's temporary allocations, fragmented the heap and retained
+  // eight times their own size.
   std::vector<MainCommit> slots_;
   std::size_t first_ = 0;
   std::size_t count_ = 0;

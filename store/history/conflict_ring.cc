@@ -13,8 +13,8 @@ namespace {
 constexpr std::string_view kPrefix = "refs/conflicts/";
 constexpr std::string_view kFullyPeeled = " fully-peeled ";
 
-// Calls visit(line, ref name, id text) for each line of a packed-refs file; comments have no name,
-// a peeled line ("^…") has that of the ref above.
+// Calls visit(line, ref_name) for each line of a packed-refs file. The name is empty for a comment.
+// A peeled line ("^…") gets the name of the preceding ref.
 template <typename Visit>
 void for_each_line(std::string_view text, Visit&& visit) {
   std::string_view name;
@@ -53,7 +53,7 @@ void ConflictRing::load(std::string_view packed_refs, ObjectStore& objects) {
 }
 
 void ConflictRing::add(Seq seq, DomId domid, const ObjectId& commit) {
-  // A crash between packed-refs and main brings Seqs again that are here already.
+  // A crash after updating packed-refs but before updating main causes conflicts to be replayed.
   const auto at = std::ranges::lower_bound(conflicts_, seq, {}, &Conflict::seq);
   if (at != conflicts_.end() && at->seq == seq) {
     *at = {seq, domid, commit};
@@ -72,7 +72,7 @@ bool ConflictRing::forget(Seq up_to) {
 }
 
 std::string ConflictRing::merged_into(std::string_view packed_refs) const {
-  std::map<std::string, std::string> lines;  // sorted by name, as the header promises
+  std::map<std::string, std::string> lines;  // Sorted by name, as the "sorted" header requires.
   bool is_fully_peeled = true;
   for_each_line(packed_refs, [&](std::string_view line, std::string_view name) {
     if (line.starts_with('#')) is_fully_peeled = line.find(kFullyPeeled) != std::string_view::npos;

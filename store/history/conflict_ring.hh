@@ -1,4 +1,5 @@
-// refs/conflicts: the newest failed transactions, kept in packed-refs.
+// A bounded list of the most recent failed transactions. They are stored as refs/conflicts/SEQ in
+// the packed-refs file.
 #pragma once
 
 #include <deque>
@@ -15,13 +16,16 @@ class ConflictRing {
   static constexpr std::size_t kMaxConflicts = 1000;
   static constexpr std::size_t kMaxPerDomain = 50;
 
-  /// Takes over what packed-refs has. A conflict whose commit cannot be read is forgotten.
+  /// Loads the conflicts from the contents of packed-refs, skipping any whose commit is unreadable.
   void load(std::string_view packed_refs, ObjectStore& objects);
-  /// Adds a conflict (or replaces the one with this Seq) and drops the oldest beyond the limits.
+  /// Adds a conflict, or replaces the one with the same sequence number. Evicts the oldest conflict
+  /// if a limit is exceeded.
   void add(Seq seq, DomId domid, const ObjectId& commit);
-  /// Drops those up to this Seq. True if there were any.
+  /// Removes all conflicts with a sequence number of at most `up_to`. Returns true if there were
+  /// any.
   bool forget(Seq up_to);
-  /// `packed_refs` with its refs/conflicts replaced by these; other refs stay.
+  /// Returns `packed_refs` with its refs/conflicts entries replaced by this list. Other refs are
+  /// preserved.
   [[nodiscard]] std::string merged_into(std::string_view packed_refs) const;
   [[nodiscard]] std::size_t size() const noexcept { return conflicts_.size(); }
 
@@ -31,7 +35,7 @@ class ConflictRing {
     DomId domid = 0;
     ObjectId commit;
   };
-  std::deque<Conflict> conflicts_;  // by rising Seq
+  std::deque<Conflict> conflicts_;  // In ascending order of sequence number.
 };
 
 }  // namespace vxs::store

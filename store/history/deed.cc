@@ -13,7 +13,8 @@ namespace {
 
 using Device = std::tuple<DomId, std::string_view, std::string_view>;
 
-/// VMs and devices whose roots were made or removed. A guest may make any number of "devices".
+/// The VMs and devices whose root nodes were created or removed. The number is limited because a
+/// guest can create arbitrarily many nodes that look like devices.
 struct Roots {
   static constexpr std::size_t kMost = 8;
   std::vector<DomId> homes;
@@ -25,7 +26,7 @@ bool is_device(const XenPath& path) noexcept {
   return path.side == XenPath::Side::kFront || path.side == XenPath::Side::kBack;
 }
 
-/// "/local/domain/3"
+/// Returns true for a domain path such as "/local/domain/3".
 bool is_home(std::string_view path, const XenPath& parsed) noexcept {
   constexpr std::string_view kHomes = "/local/domain/";
   return path.starts_with(kHomes) && parsed.side == XenPath::Side::kNone &&
@@ -52,7 +53,7 @@ Roots find_roots(std::span<const ShownChange> changes, ChangeKind kind, std::opt
   return roots;
 }
 
-/// True if all that is named belongs to these devices, and they to one VM.
+/// Returns true if all `devices` belong to one VM and every explicit change is to one of them.
 bool are_all(std::span<const Device> devices, std::span<const ShownChange> changes) {
   const DomId domid = std::get<0>(devices.front());
   if (!std::ranges::all_of(devices, [&](const Device& one) { return std::get<0>(one) == domid; })) {
@@ -67,7 +68,8 @@ bool are_all(std::span<const Device> devices, std::span<const ShownChange> chang
   });
 }
 
-/// True if the commit makes or removes a VM or devices as a whole.
+/// If the changes create or remove an entire VM or entire devices, fills in `description` and
+/// returns true.
 bool find_whole(std::span<const ShownChange> changes, ChangeKind kind, std::optional<DomId> by,
                 Deed& deed) {
   const Roots roots = find_roots(changes, kind, by);
@@ -90,7 +92,7 @@ bool find_whole(std::span<const ShownChange> changes, ChangeKind kind, std::opti
 }  // namespace
 
 std::string escaped_device_name(std::string_view device_class, std::string_view device) {
-  constexpr std::size_t kMost = 32;  // a guest may have "devices" of any name
+  constexpr std::size_t kMost = 32;  // Guests can choose arbitrary device names.
   const auto cut = [](std::string_view name) {
     std::string text = protocol::escaped(name.substr(0, kMost));
     if (name.size() > kMost) text += kEllipsis;

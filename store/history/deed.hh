@@ -1,6 +1,6 @@
-// What the changes of a commit amount to, where their paths tell it by the rules of Xen's
-// toolstacks and drivers: a VM that is made, a device that comes, the state of one end of it.
-// Subjects and `vxs log` say it in words of their own.
+// Classifies the changes of a commit using the path conventions of Xen's toolstacks and drivers,
+// for example as creating a VM, adding a device or setting a frontend's state. Commit subjects and
+// `vxs log` each format the result in their own way.
 #pragma once
 
 #include <cstdint>
@@ -16,30 +16,31 @@ namespace vxs::store {
 
 struct Deed {
   enum class Kind : std::uint8_t {
-    kNothing,  ///< nothing is named
-    kVm,       ///< a VM is made or removed
-    kDevices,  ///< some of its devices are
-    kDevice,   ///< one key of one end of a device: `node`, `device`, `key`
-    kNode,     ///< one node of another kind: `node`
-    kNodes,    ///< several
+    kNothing,  ///< There are no explicit changes.
+    kVm,       ///< A VM was created or removed.
+    kDevices,  ///< Devices of one VM were added or removed.
+    kDevice,   ///< One key of a frontend or backend was set; see `node`, `names` and `key`.
+    kNode,     ///< One other node changed; see `node`.
+    kNodes,    ///< Several nodes changed.
   } kind = Kind::kNothing;
-  bool removes = false;            ///< kVm, kDevices
-  std::optional<DomId> domid;      ///< the VM; not of kNode and kNodes
-  std::vector<std::string> names;  ///< kDevices, kDevice: "vif 0", escaped
+  bool removes = false;            ///< For kVm and kDevices.
+  std::optional<DomId> domid;      ///< The affected VM. Not set for kNode and kNodes.
+  std::vector<std::string> names;  ///< For kDevices and kDevice: escaped names such as "vif0".
   const ShownChange* node = nullptr;
-  bool is_front = false;   ///< kDevice: the guest's end
-  DomId keeper = 0;        ///< kDevice: who has that end
-  std::string_view key;    ///< kDevice: "state", "hotplug-status"
-  std::string_view value;  ///< kDevice: the new one as it is shown, "4"
+  bool is_front = false;   ///< For kDevice: frontend rather than backend.
+  DomId keeper = 0;        ///< For kDevice: the domain that hosts this end.
+  std::string_view key;    ///< For kDevice: "state" or "hotplug-status", for example.
+  std::string_view value;  ///< For kDevice: the formatted new value, such as "4".
 };
-/// `by`: the domain that did it, which does not make its own home. `changes` outlive the result.
+/// Classifies `changes`, which must outlive the result. `actor` is the domain that made them; a
+/// domain that creates or removes its own domain path is not reported as creating or removing a VM.
 [[nodiscard]] Deed deed_of(std::span<const ShownChange> changes, std::optional<DomId> by);
 
 /// Returns device_name() for untrusted input: both parts are escaped and truncated to 32 bytes.
 [[nodiscard]] std::string escaped_device_name(std::string_view device_class,
                                               std::string_view device);
 
-/// What a value was changed to: "4" of "3→4".
+/// Returns the new value of a change, for example "4" for "3→4".
 [[nodiscard]] std::string_view new_value(const ShownChange& change) noexcept;
 
 }  // namespace vxs::store

@@ -25,7 +25,7 @@ std::string time_text(std::int64_t time_us) {
   return text;
 }
 
-/// The first lines of a domain's file.
+/// Returns the "incarnation" and "uuid" lines that start a domain's file.
 std::string identity(Incarnation incarnation, const std::array<std::uint8_t, 16>& handle) {
   std::string text;
   append_line(text, "incarnation", std::to_string(incarnation));
@@ -34,7 +34,7 @@ std::string identity(Incarnation incarnation, const std::array<std::uint8_t, 16>
   return text;
 }
 
-/// `text` with its first lines replaced by identity().
+/// Returns `text` with its leading "incarnation" and "uuid" lines replaced.
 std::string with_identity(std::string_view text, Incarnation incarnation,
                           const std::array<std::uint8_t, 16>& handle) {
   while (text.starts_with("incarnation ") || text.starts_with("uuid ")) {
@@ -53,7 +53,8 @@ class Step {
 
   std::optional<LifeStep> operator()(const DomainIntroduced& change) const {
     const bool same = life_value(text_, "incarnation") == std::to_string(change.incarnation);
-    if (same && life_value(text_, "shutdown").empty()) return std::nullopt;  // only its ring is new
+    // The same domain was introduced again, so only its ring has changed.
+    if (same && life_value(text_, "shutdown").empty()) return std::nullopt;
     std::string text = identity(change.incarnation, change.handle);
     append_line(text, "introduced", time_text(time_us_));
     return LifeStep{change.domid, std::move(text), "introduced"};
@@ -69,7 +70,8 @@ class Step {
     return LifeStep{change.domid, std::move(text), "shutdown " + reason};
   }
   std::optional<LifeStep> operator()(const DomainGone& change) const { return end(change.domid); }
-  /// Another life ends the one before, whose end the journal may not have.
+  /// A new incarnation implies that the previous one was released, even if the journal has no
+  /// record of that.
   std::optional<LifeStep> operator()(const DomainKnown& change) const {
     const std::string_view before = life_value(text_, "incarnation");
     if (before != std::to_string(change.incarnation)) return end(change.domid);
@@ -137,7 +139,7 @@ std::string_view life_value(std::string_view text, std::string_view key) noexcep
 }
 
 std::string shutdown_name(std::optional<std::uint8_t> reason) {
-  // Xen's SHUTDOWN_*, a part of its interface with guests.
+  // The SHUTDOWN_* codes from Xen's public/sched.h, which are part of the guest ABI.
   constexpr std::array<std::string_view, 6> kNames{"poweroff", "reboot",   "suspend",
                                                    "crash",    "watchdog", "soft-reset"};
   if (!reason) return std::string(kNotKnown);

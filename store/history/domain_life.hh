@@ -1,5 +1,6 @@
-// A domain's file below `.special/domains` of the repository (docs/git-layout.md, "`.special/`").
-// Converts texts and does not touch the repository.
+// Builds and parses the per-domain files under `.special/domains`, which record each domain's
+// lifecycle (docs/git-layout.md, "`.special/`"). These functions work on text and do not access the
+// repository.
 #pragma once
 
 #include <array>
@@ -13,7 +14,7 @@
 
 namespace vxs::store {
 
-/// A domain that is there now, for a tree that is written as a whole.
+/// The current state of a domain, used when writing a snapshot commit.
 struct DomainLife {
   DomId domid = 0;
   Incarnation incarnation = 0;
@@ -21,27 +22,29 @@ struct DomainLife {
   bool is_shut_down = false;
 };
 
-/// Its file in the repository: ".special/domains/~0xx/1".
+/// Returns the Git path of a domain's file, such as ".special/domains/~0xx/1".
 [[nodiscard]] std::string life_path(DomId domid);
 
-/// What a record does to a domain's file, and how its commit says it.
+/// The effect of a journal record on a domain's file.
 struct LifeStep {
   DomId domid = 0;
-  std::string text;   ///< the new file; "": none
-  std::string event;  ///< "introduced", "shutdown crash", "resumed", "uuid-changed", "released"
+  std::string text;   ///< New file contents; empty to remove the file.
+  std::string event;  ///< "introduced", "shutdown REASON", "resumed", "uuid-changed" or "released".
 };
-/// The domain that a change may be about; nothing for any other change.
+/// Returns the domain whose file `change` may affect, or nullopt for other kinds of change.
 [[nodiscard]] std::optional<DomId> life_of(const StateChange& change) noexcept;
-/// Nothing if the file stays as it is. `text` is the domain's file, "" if it has none.
+/// Applies `change` to a domain's file. `text` is the current contents, or empty if there is no
+/// file. Returns nullopt if the file does not change.
 [[nodiscard]] std::optional<LifeStep> next_life(std::string_view text, const StateChange& change,
                                                 std::int64_t time_us);
-/// The file of a domain of which only the present state is known, and `text` from before.
+/// Returns a domain's file for a snapshot commit, where the events since the previous contents
+/// `text` are unknown. Times and reasons that cannot be taken from `text` are written as "unknown".
 [[nodiscard]] std::string present_life(std::string_view text, const DomainLife& life);
 
-/// The value of a line "KEY VALUE" of such a file; "" if it has none.
+/// Returns the value of the line "KEY VALUE" in a domain's file, or "" if there is no such line.
 [[nodiscard]] std::string_view life_value(std::string_view text, std::string_view key) noexcept;
 
-/// "crash"; "reason-9" for one that has no name.
+/// Returns the name of a shutdown reason, such as "crash", or "reason-9" if the code has no name.
 [[nodiscard]] std::string shutdown_name(std::optional<std::uint8_t> reason);
 
 }  // namespace vxs::store

@@ -36,7 +36,9 @@ HistoryResult<void> EpochCopy::walk_back() {
   return walk_.is_null() && !is_alone ? choose() : HistoryResult<void>{};
 }
 
-/// Where main went on from `minutes` no node changed: the single commits of before are the epoch's.
+/// Returns the commit at which the walk continues after an end-of-epoch commit, which changes no
+/// nodes. That is the epoch's last individual commit or, if the epoch has expired, the rollup
+/// parent.
 HistoryResult<ObjectId> EpochCopy::before_epoch(const ParsedCommit& commit, Seq epoch) {
   const ObjectId parent = commit.parents.empty() ? ObjectId{} : commit.parents.front();
   const auto end = part_.end_of(epoch);
@@ -60,8 +62,8 @@ HistoryResult<void> EpochCopy::begin_with_snapshot() {
       make_snapshot_message({.seq = newest_seq_trailer(commit->message),
                              .has_commit = true,
                              .time_us = commit->author_time * kSecondUs,
-                             // "pinned NAME": so no two pins share a commit, and neither needs
-                             // the other's packs.
+                             // The pack group name ("pinned NAME") makes this commit unique, so no
+                             // two pins share a commit or depend on each other's packs.
                              .reason = line_->stretch() + ": earlier history expired",
                              .boot_id = text_trailer(commit->message, "Boot")});
   if (auto done = line_->write(*commit, message); !done) return done;
@@ -76,7 +78,8 @@ HistoryResult<void> EpochCopy::find_base() {
   if (!commit->parents.empty()) {
     const auto parent = read_commit(objects_, commit->parents.front(), branch_);
     if (!parent) return tl::unexpected(parent.error());
-    // The minute in which the first one lies has all of it; the copy begins after that.
+    // Base the copy on the rollup commit that includes the first selected commit, and start copying
+    // after it.
     if (newest_seq_trailer(parent->message) >= base_seq_) {
       part_.minutes = commit->parents.front();
       return {};
@@ -112,7 +115,7 @@ HistoryResult<bool> EpochCopy::step(std::size_t most) {
 HistoryResult<void> EpochCopy::copy(const ObjectId& id) {
   const auto commit = read_commit(objects_, id, scratch_);
   if (!commit) return tl::unexpected(commit.error());
-  // The minute on which the copy stands has it.
+  // Skip commits that the base rollup commit already covers.
   if (copied_.empty() && newest_seq_trailer(commit->message) <= base_seq_) return {};
   std::string_view message = commit->message;
   ObjectId second;
@@ -121,7 +124,9 @@ HistoryResult<void> EpochCopy::copy(const ObjectId& id) {
     if (!branch) return tl::unexpected(branch.error());
     const auto base = copied_.find(branch->parents.front());
     if (base == copied_.end()) {
-      message = branch->message;  // its base goes: it tells itself what it did
+      // The transaction's base is not in the copy, so drop the branch commit and use its message,
+      // which lists the changes.
+      message = branch->message;
     } else {
       const auto written = line_->write_beside(*branch, base->second.commit, base->second.tree);
       if (!written) return tl::unexpected(written.error());

@@ -1,4 +1,5 @@
-// Writes a part of the single commits anew, so that the rest of them can go.
+// Copies a range of individual commits into a separate pack group, so that the epoch that contains
+// them can be deleted. Used for epoch truncation and for pins.
 #pragma once
 
 #include <deque>
@@ -11,35 +12,40 @@
 
 namespace vxs::store {
 
-/// The newest commits up to one of them.
+/// Selects the commits to copy: `end` and its most recent ancestors.
 struct CopiedPart {
-  ObjectId end;  ///< the last commit that is copied
-  /// The copy stands on the one of these commits that has all before its first one. It has the tree
-  /// of `end`, or is newer. Null: the copy begins with a snapshot, and needs no other commits.
+  ObjectId end;  ///< The newest commit to copy.
+  /// The tip of rollup/1m, which must have the tree of `end` or be newer. The copy is based on the
+  /// rollup commit that covers everything before the first copied commit. If null, the copy starts
+  /// with a snapshot commit and is self-contained.
   ObjectId minutes{};
-  double share = 1;  ///< of the epoch, from 0 to 1
-  // Where there are no `minutes`:
-  std::size_t most = std::numeric_limits<std::size_t>::max();  ///< commits
-  std::int64_t since = 0;                                      ///< of their committer, s
-  /// The last commit of an epoch; null: it went. The copy goes on there where main went over.
+  double share = 1;  ///< Fraction of the epoch to copy, from 0 to 1.
+  // The remaining fields apply only if `rollup_tip` is null.
+  std::size_t most = std::numeric_limits<std::size_t>::max();
+  std::int64_t since = 0;  ///< Earliest committer time, in seconds since the Unix epoch.
+  /// Returns the last commit of an epoch, or null if it has expired. Lets the copy extend across an
+  /// epoch boundary into the previous epoch.
   std::function<HistoryResult<ObjectId>(Seq epoch)> end_of{};
 };
 
-/// The commits of the copy have new ids, and the same trees, messages and Seqs.
+/// An incremental copy. The copied commits get new IDs but keep their trees, messages and sequence
+/// numbers.
 class EpochCopy {
  public:
-  /// A transaction that began more commits before it merged has no branch in the copy.
+  /// A transaction whose base is more than this many commits before its merge loses its branch
+  /// commit in the copy.
   static constexpr std::size_t kReach = 10'000;
 
-  /// `line` writes it, and has no tip.
+  /// `writer` receives the copied commits and must not have a tip yet. `objects` must outlive this
+  /// object.
   EpochCopy(ObjectStore& objects, std::unique_ptr<LineWriter> line, CopiedPart part);
 
-  /// Reads or copies up to `most` commits. True: all is done, and in packs. After an error the copy
-  /// must be given up.
+  /// Reads or copies up to `max_commits` commits. Returns true once the copy is complete and
+  /// written to packs. After an error, the object must be discarded.
   [[nodiscard]] HistoryResult<bool> step(std::size_t most);
-  /// True if there was nothing to copy.
+  /// Returns true if there was nothing to copy.
   [[nodiscard]] bool is_empty() const noexcept { return copied_.empty(); }
-  /// The last commit of the copy, when it is done.
+  /// Returns the last commit of the finished copy.
   [[nodiscard]] const ObjectId& end() const noexcept { return line_->tip().commit; }
   [[nodiscard]] const std::string& stretch() const noexcept { return line_->stretch(); }
 
@@ -57,13 +63,16 @@ class EpochCopy {
 
   ObjectStore& objects_;
   std::unique_ptr<LineWriter> line_;
-  CopiedPart part_;  // `minutes`: on which of these to stand is yet to be found; null: it is known
-  ObjectId walk_;    // commits from this one back are yet to be found; null: none
-  ObjectId snapshot_;  // with whose tree the copy is yet to begin; null: none
+  // `rollup_tip` walks back towards the base, and becomes null once the base is found.
+  CopiedPart part_;
+  ObjectId walk_;  // Next commit of the backward walk; null when the walk is done.
+  // Commit whose tree must still be written as the initial snapshot; null if none.
+  ObjectId snapshot_;
   Seq base_seq_ = 0;
-  std::deque<ObjectId> waiting_;                               // oldest first
-  std::unordered_map<ObjectId, Copied, ObjectIdHash> copied_;  // the last kReach
-  std::deque<ObjectId> order_;                                 // of copied_
+  std::deque<ObjectId> waiting_;  // Oldest first.
+  // The last kMaxBaseDistance commits, by original ID.
+  std::unordered_map<ObjectId, Copied, ObjectIdHash> copied_;
+  std::deque<ObjectId> order_;  // Insertion order of copied_.
   std::string scratch_, branch_;
 };
 

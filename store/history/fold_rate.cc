@@ -48,7 +48,8 @@ unsigned FoldRate::next(DomId domid, std::int64_t time_us, std::int64_t lag_us) 
   const std::int64_t most = kCommit * rate_;
   const auto [at, fresh] = budgets_.try_emplace(domid, Budget{.left = most, .time_us = time_us});
   Budget& budget = at->second;
-  // A clock that goes backwards gives nothing; after one second a budget is full anyway.
+  // A backward clock step adds no tokens. A long interval is capped, because the bucket would be
+  // full anyway.
   const std::int64_t passed = std::clamp<std::int64_t>(time_us - budget.time_us, 0, 2 * kCommit);
   budget.time_us = time_us;
   budget.left = std::min(most, budget.left + passed * rate_);
@@ -58,7 +59,8 @@ unsigned FoldRate::next(DomId domid, std::int64_t time_us, std::int64_t lag_us) 
     if (budget.left <= 0) folded = for_lag(lag_us);
   } else {
     folded = for_budget(budget.left, most);
-    // So few commits do not make it lag: nobody knows who did.
+    // With so little recent work, the lag cannot be attributed to any domain, so it applies to all
+    // of them.
     const bool makes_it_lag =
         all_work_ < kFewCommits * kBytesOfCommit || budget.work * workers_ >= all_work_;
     if (makes_it_lag) folded = std::max(folded, for_lag(lag_us));

@@ -1,5 +1,5 @@
-// Owners for libgit2's handles, one type per handle, and its last error as text: for the history
-// writer and its readers. Nothing else in the project calls a git_*_free function.
+// RAII wrappers and helpers for libgit2, shared by the history writer and readers. No other code in
+// the project calls a git_*_free function.
 #pragma once
 
 #include <git2.h>
@@ -12,7 +12,7 @@
 
 namespace vxs::store {
 
-/// Calls a C destructor; stateless, so that a handle is one pointer wide.
+/// A deleter that calls a C free function. It is stateless, so a handle is the size of a pointer.
 template <auto Free>
 struct GitFree {
   template <typename T>
@@ -26,7 +26,8 @@ using GitOdbObject = std::unique_ptr<git_odb_object, GitFree<git_odb_object_free
 using GitTree = std::unique_ptr<git_tree, GitFree<git_tree_free>>;
 using GitBlob = std::unique_ptr<git_blob, GitFree<git_blob_free>>;
 
-/// Initialises libgit2 for as long as it lives. Counted by libgit2 itself, so several may exist.
+/// Keeps libgit2 initialised for the lifetime of the object. libgit2 counts initialisations, so
+/// several instances may exist.
 class GitLibrary {
  public:
   GitLibrary() noexcept { git_libgit2_init(); }
@@ -46,7 +47,7 @@ class GitLibrary {
   return id;
 }
 
-/// What libgit2 said about the last call of this thread that failed.
+/// Returns libgit2's message for the calling thread's last error.
 [[nodiscard]] inline std::string git_last_message() {
   const git_error* error = git_error_last();
   return error != nullptr && error->message != nullptr ? error->message : "unknown error";

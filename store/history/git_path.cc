@@ -1,6 +1,6 @@
 #include "store/history/git_path.hh"
 
-#define OPENSSL_SUPPRESS_DEPRECATED  // as in object_id.cc
+#define OPENSSL_SUPPRESS_DEPRECATED  // See object_id.cc.
 #include <openssl/sha.h>
 
 #include <algorithm>
@@ -88,7 +88,7 @@ bool is_fanned_from_start(std::string_view path) noexcept {
       path[kDomains.size()] != '/') {
     return false;
   }
-  // N, "backend", K and nothing else
+  // The remainder must be exactly "N/backend/K".
   std::string_view rest = path.substr(kDomains.size() + 1);
   const std::size_t number_end = rest.find('/');
   if (number_end == std::string_view::npos || !is_number(rest.substr(0, number_end))) return false;
@@ -102,7 +102,7 @@ bool is_fanned_from_start(std::string_view path) noexcept {
 std::string git_path(std::string_view path, const IsFanned& is_fanned) {
   if (protocol::is_special(path)) return ".special/" + std::string(path.substr(1));
   std::string out;
-  std::size_t directory_end = 0;  // of the directory's Xenstore path; 0 is the root
+  std::size_t directory_end = 0;  // Length of the directory's Xenstore path; 0 for the root.
   for (const std::string_view name : protocol::PathComponents(path)) {
     const std::string_view directory = directory_end == 0 ? "/" : path.substr(0, directory_end);
     const bool fanned = is_fanned(out, directory);

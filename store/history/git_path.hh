@@ -1,5 +1,5 @@
-// From Xenstore paths to paths in the history repository (docs/git-layout.md,
-// "The tree"). Pure; the writer, the reader and `vxs path` share it.
+// Maps Xenstore paths to paths in the history repository (docs/git-layout.md, "The tree"). These
+// are pure functions, shared by the writer, the reader and `vxs path`.
 #pragma once
 
 #include <cstddef>
@@ -10,38 +10,39 @@
 
 namespace vxs::store {
 
-/// A longer name is replaced by `~h` and its SHA-256.
+/// Names longer than this are replaced by `~h` followed by their SHA-256.
 inline constexpr std::size_t kMaxPlainName = 200;
-/// A directory with more children gets buckets.
+/// Directories with more children than this are fanned out into buckets.
 inline constexpr std::uint32_t kMaxFlatChildren = 512;
-/// A directory whose Git path has more bytes of bucket names (slashes included) never gets buckets,
-/// so that no Git path is longer than 3,800 bytes.
+/// A directory is never fanned out if the bucket names in its Git path, including slashes, exceed
+/// this many bytes. This limits Git paths to 3,800 bytes.
 inline constexpr std::size_t kMaxBucketBytes = 600;
 
-/// Appends the Git name of one path component: the name, or `~h<sha256>`.
+/// Appends the Git name of one path component: the name itself, or `~h<sha256>` if it is too long.
 void append_git_name(std::string& out, std::string_view name);
 [[nodiscard]] std::string git_name(std::string_view name);
 
-/// Appends the bucket of `name` in a fanned-out directory: `~12xx` for 1234, `~` and two
-/// hexadecimal digits of the SHA-256 for anything but a decimal number of at most 9 digits.
+/// Appends the name of the bucket that holds `name` in a fanned-out directory. Decimal numbers of
+/// up to 9 digits are grouped by hundreds (`~12xx` for 1234). Other names use `~` followed by the
+/// first two hexadecimal digits of their SHA-256.
 void append_bucket_name(std::string& out, std::string_view name);
 [[nodiscard]] std::string bucket_name(std::string_view name);
 
-/// True for a name made by append_git_name for a long name.
+/// Returns true if append_git_name() produced this name by hashing a long name.
 [[nodiscard]] bool is_hashed_name(std::string_view git_name) noexcept;
-/// True for a name made by append_bucket_name.
+/// Returns true if this is a name that append_bucket_name() can produce.
 [[nodiscard]] bool is_bucket_name(std::string_view git_name) noexcept;
 
-/// True for the directories that are fanned out from their first child on: /local/domain, /vm,
-/// /local/domain/N/backend/K. `path` is a canonical Xenstore path.
+/// Returns true for the directories that are always fanned out, regardless of size: /local/domain,
+/// /vm and /local/domain/N/backend/K. `path` must be a canonical Xenstore path.
 [[nodiscard]] bool is_fanned_from_start(std::string_view path) noexcept;
 
-/// Asked for each directory on the way, by its Git path ("" is the root) and its Xenstore path
-/// ("/" is the root): is it fanned out in the tree that is looked at?
+/// Returns whether a directory is fanned out in the tree of interest. Called for each ancestor with
+/// its Git path ("" for the root) and its Xenstore path ("/" for the root).
 using IsFanned = std::function<bool(std::string_view git_directory, std::string_view directory)>;
 
-/// The Git path of a node: of its file, or of its directory. "/" gives "". A special node, "@name",
-/// gives ".special/name".
+/// Returns the Git path of the file or directory that represents a node. "/" maps to "", and the
+/// special node "@name" maps to ".special/name".
 [[nodiscard]] std::string git_path(std::string_view path, const IsFanned& is_fanned);
 
 }  // namespace vxs::store

@@ -12,7 +12,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Empty if the process has ended meanwhile.
+/// Returns "" if the process has already exited.
 std::string text_of(const fs::path& file) { return read_text(file).value_or(""); }
 
 bool is_process(const fs::path& entry) {
@@ -20,7 +20,7 @@ bool is_process(const fs::path& entry) {
   return std::ranges::all_of(name, [](char c) { return c >= '0' && c <= '9'; });
 }
 
-/// By the packs that it has mapped, where it stands, or what it was told.
+/// Checks the process's working directory, command line and memory-mapped files.
 bool works_in(const fs::path& process, const std::string& place, const std::string& repository) {
   std::error_code gone;
   const std::string stands = fs::read_symlink(process / "cwd", gone);

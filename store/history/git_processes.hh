@@ -1,12 +1,12 @@
-// Which git processes read the repository now.
+// Detects running git processes that use the repository.
 #pragma once
 
 #include <string>
 
 namespace vxs::store {
 
-/// True if a process called git, or git-…, is at work in the repository. Those that /proc does not
-/// show are not seen. Some milliseconds.
+/// Returns true if a process whose name starts with "git" is using the repository. Only processes
+/// visible in /proc are detected. Takes a few milliseconds.
 [[nodiscard]] bool is_read_by_git(const std::string& repository);
 
 }  // namespace vxs::store

@@ -6,7 +6,7 @@ namespace vxs::store {
 
 void GuestShare::earn(Budget& budget, std::int64_t time_us) const noexcept {
   if (budget.time_us == 0) budget.time_us = time_us;
-  // A clock that goes backwards gives nothing, and one that was set gives a day at most.
+  // A backward clock step adds nothing, and a forward step adds at most one day's allowance.
   const std::int64_t passed = std::clamp<std::int64_t>(time_us - budget.time_us, 0, kDayUs);
   budget.time_us = time_us;
   budget.left = std::min(at_once_, budget.left + static_cast<double>(passed) / kDayUs * a_day_);

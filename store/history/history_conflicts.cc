@@ -1,12 +1,13 @@
-// Transactions that failed, below refs/conflicts.
+// HistoryWriter: records failed transactions under refs/conflicts.
 #include "store/history/history_writer.hh"
 
 namespace vxs::store {
 
 HistoryResult<void> HistoryWriter::add_conflict(const ConflictRecord& record) {
-  if (head_.commit.is_null()) return {};  // nothing it could be based on
+  if (head_.commit.is_null()) return {};  // There is no commit to use as the base.
   if (share_.is_beyond(record.origin.domid, record.origin.incarnation, record.time_us)) return {};
-  // Beyond its rate a domain has none: they would end the folds of its writes.
+  // Skip the conflicts of a domain that exceeds its commit rate, because each one would end the
+  // current squashed commit.
   if (rate_.next(record.origin.domid, record.time_us, 0) > 1) return {};
   if (auto done = close_fold(); !done) return done;
   if (auto done = load_conflicts(); !done) return done;

@@ -1,5 +1,5 @@
-// How the epochs and the pins of a repository are called (docs/git-layout.md), the stretches of
-// their packs, and what each line has of the size.
+// Ref and pack group names for epochs, rollups and pins (docs/git-layout.md), and the fractions of
+// the size limit that are allotted to the rollups.
 #pragma once
 
 #include <cstdint>
@@ -16,13 +16,14 @@ inline constexpr std::string_view kHourRollup = "rollup/1h";
 
 inline constexpr std::string_view kEpochs = "refs/epochs/";
 inline constexpr std::string_view kEpoch = "epoch ";
-/// Of the newest part of an epoch, once the rest has gone.
+/// Suffix of the pack group that holds the retained commits of a truncated epoch.
 inline constexpr std::string_view kCopy = " copy";
 
-/// This part of the size stays free for packs that are joined, or wait for their removal.
+/// The size limit divided by this is reserved for compaction and for packs that await deletion.
 inline constexpr std::uint64_t kReservePart = 8;
-/// When `minutes` and `hours` have these parts, their older halves go. Until nothing stands on it
-/// there are both, so that they take up to a fifth and a tenth.
+/// A rollup branch loses its older half when it reaches the size limit divided by these values. The
+/// old and trimmed branches coexist until nothing depends on the old one, so rollup/1m can use up
+/// to a fifth of the limit and rollup/1h up to a tenth.
 inline constexpr std::uint64_t kMinutesPart = 7;
 inline constexpr std::uint64_t kHoursPart = 16;
 
@@ -44,7 +45,7 @@ inline constexpr std::string_view kCrashPin = "crash-";
 [[nodiscard]] inline std::string pin_ref(std::string_view name) {
   return std::string(kPins) + std::string(name);
 }
-/// Of a pin that has commits of its own.
+/// Returns the pack group of a pin whose commits have been copied.
 [[nodiscard]] inline std::string pin_stretch(std::string_view name) {
   return std::string(kPin) + std::string(name);
 }

@@ -1,4 +1,4 @@
-// Commits that say when a domain was introduced, shut down, resumed or released.
+// HistoryWriter: commits for domain events (introduced, shutdown, resumed, uuid-changed, released).
 #include "store/history/history_writer.hh"
 
 namespace vxs::store {

@@ -1,4 +1,5 @@
-// How a writer finds out where the one before it ended, and says where it is itself.
+// HistoryWriter: opens the repository, finds the position that the previous writer reached, and
+// saves the current position.
 #include <algorithm>
 #include <charconv>
 
@@ -30,7 +31,8 @@ HistoryResult<void> HistoryWriter::open() {
   if (auto done = read_head(); !done) return done;
   if (auto done = read_beyond_share(); !done) return done;
   if (auto done = keeper_->open(); !done) return done;
-  // A writer that is opened again and again, since the disk is full, never comes to maintain().
+  // Delete superseded packs now. When the disk is full, the writer is reopened repeatedly and never
+  // reaches maintain().
   report_later(keeper_->remove_due());
   stats_.packs = keeper_->pack_count();
   index_ = std::make_unique<IndexKeeper>(files_, *objects_);
@@ -42,7 +44,8 @@ void HistoryWriter::sign_on() {
   const std::string text = options_.socket + '\n' + options_.repository + '\n';
   const auto noted = files_.read_own("socket");
   if (options_.socket.empty() || (noted && *noted == text)) return;
-  // On a full disk history has to be opened all the same. Readers see what is there then.
+  // Ignore errors, because the history must open even on a full disk. Readers then cannot request a
+  // publication and see only the existing commits.
   (void)files_.write_own("socket", text, false);
 }
 
@@ -68,7 +71,7 @@ HistoryResult<void> HistoryWriter::read_head() {
     begin_boot(boot->empty() ? options_.boot_id : *boot);
   }
   last_added_ = head_.seq;
-  // "<head> <seq> <boot>": with records after the head that needed no commit.
+  // The line "<head> <seq> <boot>" also covers records after the head that produced no commit.
   const std::size_t at = main->is_null() ? std::string::npos : noted->find(main->hex() + ' ');
   if (at != std::string::npos) {
     noted_ = noted->substr(at, noted->find('\n', at) + 1 - at);
@@ -100,8 +103,9 @@ HistoryResult<std::string> HistoryWriter::take_head(const ObjectId& id) {
 
 HistoryResult<void> HistoryWriter::note_newest() {
   std::string line = head_.commit.hex() + ' ' + std::to_string(last_added_) + ' ' + boot_id_ + '\n';
-  // Where the head says the same the file only makes the next start quicker. A power cut may keep
-  // the file and not the new head of main, so it has the line of the former one, too.
+  // Sync only if the file is ahead of the head commit; otherwise it merely speeds up the next
+  // start. A power failure may preserve this file but lose the update of main, so also keep the
+  // line for the previous head.
   auto done = files_.write_own("last-seq", line + noted_, last_added_ > head_.seq);
   if (done) noted_ = std::move(line);
   return done;

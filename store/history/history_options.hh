@@ -1,4 +1,4 @@
-// The options and the reports of a HistoryWriter (history_writer.hh).
+// Options, errors and statistics of HistoryWriter (history_writer.hh).
 #pragma once
 
 #include <atomic>
@@ -11,40 +11,42 @@
 
 namespace vxs::store {
 
-/// How many numbers are left out above those of the history when the numbers that were given out
-/// since are unknown.
+/// The number of sequence numbers to skip past the end of the history when it is unknown which
+/// numbers have been assigned since.
 inline constexpr Seq kSeqJump = Seq{1} << 32U;
 
 struct HistoryOptions {
-  std::string repository;  ///< path of the bare repository, created 0700 when missing
-  std::string host;        ///< host name in author addresses
-  std::string boot_id;     ///< Boot: trailer
-  std::string version;     ///< for the repository's description and README
-  /// Of the daemon. The repository names it until sign_off(), for readers that ask it to publish.
+  std::string repository;  ///< Path of the bare repository. Created with mode 0700 if missing.
+  std::string host;        ///< Host name used in author addresses.
+  std::string boot_id;     ///< Value of the `Boot:` trailer.
+  std::string version;     ///< Written to the repository's description and README.
+  /// Path of the daemon's socket. It is stored in the repository until remove_socket_file(), so
+  /// that readers can ask the daemon to publish.
   std::string socket{};
-  bool sync = true;  ///< fsync packs before they become visible
-  /// Commits per second of one guest, by the records' times, that stay single; beyond that (and for
-  /// everybody whenever history lags, note_lag()) up to 64 records are folded into one commit that
-  /// lists them. A second's worth may come at once. 0: nothing is folded.
+  bool sync = true;  ///< Whether to fsync packs before they become visible.
+  /// Individual commits allowed per guest and second, measured by record timestamps, with a burst
+  /// of one second's worth. Above this rate, or when the history lags (see set_lag()), up to 64
+  /// records are squashed into one commit that lists them. 0 disables squashing.
   std::uint32_t fold_rate = 200;
-  /// Whose commits have no rate: the control domain's and the store domain's (G1).
+  /// Domains exempt from `squash_rate` and the history quota: the control and store domains (G1).
   std::vector<DomId> without_fold_rate{0};
-  /// What a guest's commits may add to the packs: so many bytes at once (0: any number), and so
-  /// many a day, by the records' times. Beyond that its values are `<omitted>`, and what it makes
-  /// and removes is summed up in one commit a minute, or as seldom as its share pays for. Those of
-  /// without_fold_rate have no such limit.
+  /// The history quota: the bytes that one guest's commits may add to the packs in a burst (0 for
+  /// unlimited) and per day, measured by record timestamps. An over-quota guest's values are stored
+  /// as `<omitted>`. The nodes that it creates and removes are aggregated into one commit per
+  /// minute, or less often if its quota does not cover that.
   std::uint64_t guest_at_once = 64U << 20U;
   std::uint64_t guest_a_day = 100U << 20U;
-  /// What the repository may take of the disk. When it has so much, the oldest single commits go,
-  /// and what they did remains in one commit a minute. 0: it grows for ever.
+  /// Size limit of the repository in bytes; 0 for unlimited. At the limit, the oldest individual
+  /// commits expire and only their per-minute rollup remains.
   std::uint64_t size = 0;
-  /// Directories kept in memory; cold ones are dropped and read back from the packs. A quarter more
-  /// for as long as one record takes. Smaller than what is written in turn, every commit reads.
+  /// Memory limit of the directory cache. Cold directories are evicted and reloaded from the packs.
+  /// The cache may exceed the limit by a quarter while a record is processed. If it is smaller than
+  /// the working set, every commit has to read from the packs.
   std::size_t cache_bytes = 64U << 20U;
-  /// A pack larger than this is made in a file below vxenstored/tmp, not in memory.
+  /// Packs larger than this are built in a file under vxenstored/tmp instead of in memory.
   std::size_t pack_bytes = 16U << 20U;
-  /// Becomes true when the daemon waits for the writer to end. The writer then still publishes, but
-  /// leaves the work that keeps the repository small to the next one. nullptr: never true.
+  /// Set when the daemon is waiting for the writer to finish. The writer still publishes, but
+  /// leaves size enforcement and compaction to the next writer. May be null.
   const std::atomic<bool>* stopping = nullptr;
   /// Redaction rules (redaction.hh): path globs, or protocol::kCredentialsRule.
   std::vector<std::string> redact{};
@@ -58,19 +60,20 @@ struct HistoryError {
 
 struct HistoryStats {
   std::uint64_t commits = 0, conflicts = 0, objects = 0, bytes = 0;
-  std::uint64_t folded = 0;           ///< records that share their commit with others
-  std::uint64_t packs = 0;            ///< that readers need
-  std::uint64_t cache_bytes = 0;      ///< of HistoryOptions::cache_bytes in use
-  std::vector<DomId> beyond_share{};  ///< guests whose values are left out now
-  // While values are removed from the history that is there:
-  std::uint64_t redacted_bytes = 0;   ///< of the new one, so far
-  std::uint64_t to_redact_bytes = 0;  ///< of the old one; 0: nothing is to be removed
-  std::string redact_error{};         ///< why it does not go on before the next start; "": it does
+  std::uint64_t folded = 0;           ///< Records that share a commit with other records.
+  std::uint64_t packs = 0;            ///< Packs in use, excluding superseded ones.
+  std::uint64_t cache_bytes = 0;      ///< Current usage of HistoryOptions::cache_bytes.
+  std::vector<DomId> beyond_share{};  ///< Guests whose values are currently omitted.
+  // Progress of a rewrite that redacts existing commits:
+  std::uint64_t redacted_bytes = 0;   ///< Bytes of the new history written so far.
+  std::uint64_t to_redact_bytes = 0;  ///< Size of the old history; 0 if no rewrite is pending.
+  std::string redact_error{};  ///< If not empty, why the rewrite is halted until the next start.
 };
 
-/// The newest Seq the repository knows of, noted ones included (HistoryWriter::durable_seq() of the
-/// writer to come); 0 if there is no repository or no commit. Reads only, and no objects where the
-/// last writer came to its end. Errors: kIo, kDamaged.
+/// Returns the newest sequence number in the repository, including records that produced no commit.
+/// This is the HistoryWriter::durable_seq() that a new writer would report. Returns 0 if the
+/// repository is missing or empty. Does not modify the repository, and reads no objects if the
+/// previous writer shut down cleanly. Errors: kIo, kDamaged.
 [[nodiscard]] tl::expected<Seq, HistoryError> newest_history_seq(Env& env,
                                                                  const std::string& repository);
 

@@ -1,4 +1,5 @@
-// Pins: moments that are kept, with the ten minutes before each, when the epochs that have them go.
+// HistoryWriter: pins. A pin preserves a revision and the ten minutes before it, even after the
+// epochs that contain them expire.
 #include <algorithm>
 #include <limits>
 #include <utility>
@@ -14,17 +15,17 @@
 namespace vxs::store {
 namespace {
 
-/// How long before its moment a pin begins, s.
+/// Seconds of history that are preserved before the pinned commit.
 constexpr std::int64_t kBeforePin = 600;
-/// All pins may take this part of the size.
+/// All pins together may use the size limit divided by this.
 constexpr std::uint64_t kPinsOfSize = 20;
-/// What a single commit takes: 1,750 to 2,370 bytes were measured.
+/// Estimated size of an individual commit (measured: 1,750 to 2,370 bytes).
 constexpr std::uint64_t kBytesOfCommit = 2048;
 
 }  // namespace
 
 HistoryResult<void> HistoryWriter::pin(const std::string& name, const ObjectId& commit) {
-  // A new history that is complete would take its place without this pin.
+  // If a rewrite has completed, the new history would replace this one and lose the pin.
   if (broken_) return tl::unexpected(*broken_);
   if (!is_pin_name(name) || name.starts_with(kCrashPin)) {
     return mismatch(
@@ -50,7 +51,7 @@ HistoryResult<void> HistoryWriter::pin(const std::string& name, const ObjectId& 
     return mismatch("cannot pin commit " + commit.hex() +
                     ": it is not in the history or has expired");
   }
-  // The copy that takes this epoch's place was begun without the pin.
+  // The epoch is being truncated, and the copy that will replace it does not account for this pin.
   if (copy_ && pinned_.empty() && *stretch == epoch_stretch(shortened_)) {
     return mismatch("cannot pin commit " + commit.hex() +
                     ": its epoch is being rewritten with new commit IDs; try again in a minute");
@@ -105,7 +106,8 @@ HistoryResult<void> HistoryWriter::begin_to_pin(Seq epoch) {
   const std::int64_t until = last ? last->committer_time : std::numeric_limits<std::int64_t>::max();
   StretchFinder finder(files_, *keeper_);
   std::string text;
-  // What somebody asked for comes first, then the newest crash, since the oldest has to make room.
+  // Copy manual pins first, then crash pins from newest to oldest, because the oldest crash pins
+  // are evicted when space runs out.
   struct Next {
     std::string name;
     ObjectId commit;
@@ -120,7 +122,7 @@ HistoryResult<void> HistoryWriter::begin_to_pin(Seq epoch) {
     const auto stretch = finder.find(*commit);
     if (!stretch) return tl::unexpected(stretch.error());
     const auto read = read_commit(*objects_, *commit, text);
-    if (!*stretch || !read) {  // somebody's `git update-ref`
+    if (!*stretch || !read) {  // The ref is invalid, for example after a manual `git update-ref`.
       if (auto done = remove_pin(name); !done) return done;
       continue;
     }

@@ -1,4 +1,4 @@
-// Values that are removed from the history that is there.
+// HistoryWriter: redacts values from existing commits.
 #include <cerrno>
 #include <sstream>
 
@@ -10,11 +10,13 @@
 namespace vxs::store {
 namespace {
 
-/// In vxenstored/: a line "done GLOB" for each rule that somebody gave, or "pending GLOB" while the
-/// old values are still there.
+/// A file in vxenstored/ with one line per rule given to `vxs redact`: "pending GLOB" while the old
+/// values are still in the history, and "done GLOB" afterwards.
 constexpr std::string_view kRules = "redact-rules";
 constexpr std::string_view kDue = "pending";
-/// So many commits each time, since new records wait meanwhile; and twice as many as came.
+/// Bounds on the commits rewritten per step. New records wait while a step runs. Within these
+/// bounds, a step rewrites twice as many commits as were added since the previous one, so that the
+/// rewrite catches up.
 constexpr std::uint64_t kFewestPerStep = 500;
 constexpr std::uint64_t kMostPerStep = 5000;
 
@@ -33,7 +35,8 @@ HistoryResult<void> HistoryWriter::read_rules() {
   if (!*is_rewritten) return {};
   if (auto done = write_rules(); !done) return done;
   if (auto done = files_.remove("vxenstored/rewrite-state"); !done) return done;
-  // If a power cut brought it back, what comes next would go.
+  // Make the removal durable. If the file reappeared after a power failure, the rewrite would be
+  // installed again and later commits would be lost.
   return files_.sync_directory(files_.path() + "/vxenstored");
 }
 
@@ -65,7 +68,7 @@ HistoryResult<void> HistoryWriter::redact_history(const std::string& glob) {
   std::erase_if(rules_, [&glob](const Rule& rule) { return rule.glob == glob; });
   rules_.push_back({glob, true});
   redact(options_.redact);
-  rewrite_.reset();  // it did not know of this one
+  rewrite_.reset();  // Restart any running rewrite, so that it includes this rule.
   redact_error_.clear();
   return write_rules();
 }
@@ -92,12 +95,12 @@ HistoryResult<void> HistoryWriter::go_on_redacting() {
   };
   const auto done = go_on();
   if (!done) {
-    // New records must not wait for that. The next writer tries again.
+    // Abandon the rewrite so that it does not block new records. The next writer retries it.
     rewrite_.reset();
     redact_error_ = done.error().message;
     later_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,
                                 "cannot redact existing commits: " + redact_error_};
-    // Its last step may have failed when all was done.
+    // The last step may have failed after the rewrite was marked complete.
     const auto is_complete = finish_rewrite(files_);
     if (!is_complete) return tl::unexpected(is_complete.error());
     if (!*is_complete) return {};
@@ -105,7 +108,7 @@ HistoryResult<void> HistoryWriter::go_on_redacting() {
     return {};
   }
   rewrite_.reset();
-  // What was added since the last publish() comes again from the journal.
+  // Records added since the last publish() are replayed from the journal.
   broken_ = HistoryError{HistoryError::Kind::kIo, kWrittenAnew,
                          "the history was rewritten and must be reopened"};
   return {};

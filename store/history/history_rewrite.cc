@@ -16,16 +16,16 @@
 namespace vxs::store {
 namespace {
 
-/// Below the repository: where new packs are until all are there.
+/// The directory, relative to the repository, that holds the new packs until all are written.
 constexpr std::string_view kNewPlace = "/vxenstored/new";
 constexpr std::string_view kPacks = "/objects/pack/";
-/// In vxenstored/: what the new history is, from the moment that it is there. Lines "complete",
-/// "pack NAME", "ref ID NAME" and "noted TEXT".
+/// A file in vxenstored/ that describes the new history. Writing it commits the rewrite. Its lines
+/// are "complete", "pack NAME", "ref ID NAME" and "last-seq TEXT".
 constexpr std::string_view kComplete = "rewrite-state";
 constexpr std::array<const char*, 3> kPackFiles{".keep", ".pack", ".idx"};
 constexpr std::size_t kNewPackMemory = 4U << 20U;
 constexpr std::uint64_t kNewPackBytes = 256U << 20U;
-/// So many that PackKeeper does not join it again.
+/// Large enough that PackKeeper treats the pack as full and does not compact it again.
 constexpr std::size_t kNewPackObjects = PackKeeper::kMostObjects / 2 + 1;
 
 HistoryResult<void> remove_all_in(RepositoryFiles& files, const std::string& directory) {
@@ -73,11 +73,12 @@ HistoryResult<bool> HistoryRewrite::look_at_refs() {
   refs_.clear();
   auto names = files_.ref_names("refs/");
   if (!names) return tl::unexpected(names.error());
-  // By number, so that conflicts of one epoch come together, and into one pack.
+  // Sorting by length puts numbered refs in numeric order, so that the conflicts of one epoch are
+  // adjacent and end up in the same pack.
   std::ranges::stable_sort(*names, {}, &std::string::size);
   for (const std::string& name : *names) {
     const auto commit = files_.read_ref("refs/" + name);
-    // Somebody's own ref, or what it leads to, may be no commit of ours: it goes.
+    // A ref that was created manually may not point to a readable commit. Such refs are dropped.
     if (!commit || !read_commit(objects_, *commit, scratch_)) continue;
     refs_.push_back({"refs/" + name, *commit});
     needed_.insert(*commit);
@@ -142,7 +143,8 @@ HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::
                                                  const ParsedCommit& commit,
                                                  std::string_view branch) {
   if (auto done = choose_pack(id); !done) return done;
-  // What its parent has is there for as long as it is itself.
+  // Write only the objects that differ from the parent's tree. The parent's objects are kept for at
+  // least as long as this commit.
   const auto parent = commit.parents.empty() ? written_.end() : written_.find(commit.parents[0]);
   if (parent == written_.end()) {
     trees_.forget();
@@ -155,7 +157,8 @@ HistoryResult<void> HistoryRewrite::write_commit(const ObjectId& id, const std::
   if (!tree) return tl::unexpected(tree.error());
   std::string out = "tree " + tree->hex() + '\n';
   for (const ObjectId& old : commit.parents) {
-    // Of a transaction older than what is remembered the merge alone remains.
+    // If a transaction's base has been evicted, its branch commit is dropped and only the merge
+    // remains.
     if (const auto now = written_.find(old); now != written_.end()) {
       out += "parent " + now->second.commit.hex() + '\n';
     }
@@ -210,7 +213,7 @@ HistoryResult<void> HistoryRewrite::finish() {
   for (const Ref& ref : refs_) {
     text += "ref " + written_.at(ref.commit).commit.hex() + ' ' + ref.name + '\n';
   }
-  // The first line is main's: "<head> <seq> <boot>".
+  // The first line describes the head of main: "<head> <seq> <boot>".
   const auto noted = files_.read_own("last-seq");
   if (!noted) return tl::unexpected(noted.error());
   const auto head = ObjectId::from_hex(noted->substr(0, noted->find(' ')));
@@ -245,7 +248,7 @@ NewHistory parse_new_history(const std::string& text) {
   return history;
 }
 
-/// Each pack is at its new place, or on its way there.
+/// Returns true if every file of every pack is in either its final or its staging directory.
 bool are_all_there(RepositoryFiles& files, const std::vector<std::string>& packs) {
   return std::ranges::all_of(packs, [&files](const std::string& pack) {
     return std::ranges::all_of(kPackFiles, [&](const char* suffix) {
@@ -258,7 +261,8 @@ bool are_all_there(RepositoryFiles& files, const std::vector<std::string>& packs
 
 HistoryResult<void> move_packs(RepositoryFiles& files, const std::vector<std::string>& packs) {
   for (const std::string& pack : packs) {
-    for (const char* suffix : kPackFiles) {  // the index last, which makes it visible
+    // The index comes last, because it makes the pack visible.
+    for (const char* suffix : kPackFiles) {
       const std::string name = std::string(kPacks) + pack + suffix;
       const std::string from = files.path() + std::string(kNewPlace) + name;
       if (!files.env().exists(from)) continue;
@@ -269,14 +273,14 @@ HistoryResult<void> move_packs(RepositoryFiles& files, const std::vector<std::st
   return files.sync_directory(files.path() + "/objects/pack");
 }
 
-/// Refs that are not among these go. Those of packed-refs become files, but for the many of
-/// refs/conflicts.
+/// Replaces all refs with `refs`. They are written as loose refs, except for the numerous
+/// refs/conflicts entries, which are written to packed-refs.
 HistoryResult<void> move_refs(RepositoryFiles& files,
                               const std::vector<std::pair<std::string, ObjectId>>& refs) {
   constexpr std::string_view kConflictRefs = "refs/conflicts/";
   const auto names = files.ref_names("refs/");
   if (!names) return tl::unexpected(names.error());
-  std::map<std::string, ObjectId> conflicts;  // sorted by name, as the header promises
+  std::map<std::string, ObjectId> conflicts;  // Sorted by name, as the "sorted" header requires.
   for (const auto& [name, id] : refs) {
     if (name.starts_with(kConflictRefs)) {
       conflicts[name] = id;
@@ -298,7 +302,8 @@ HistoryResult<void> move_refs(RepositoryFiles& files,
   return files.change_packed_refs([&packed](std::string_view) { return packed; });
 }
 
-/// Whatever else has objects: old packs, what git made for them, and what it unpacked.
+/// Deletes all object data except `packs`: old packs, the auxiliary files that git created for
+/// them, and loose objects.
 HistoryResult<void> remove_old_objects(RepositoryFiles& files,
                                        const std::vector<std::string>& packs) {
   if (auto done = files.remove_commit_graph(); !done) return done;
@@ -314,7 +319,8 @@ HistoryResult<void> remove_old_objects(RepositoryFiles& files,
     }
     return {};
   };
-  // An index of all packs first, then each pack's: without it a pack is nothing.
+  // Delete the multi-pack index, then the pack indexes, then the packs. Git ignores a pack that has
+  // no index.
   if (auto done = files.remove("objects/pack/multi-pack-index"); !done) return done;
   if (auto done = remove(true); !done) return done;
   if (auto done = remove(false); !done) return done;
@@ -337,7 +343,7 @@ HistoryResult<bool> finish_rewrite(RepositoryFiles& files) {
     return false;
   }
   const NewHistory history = parse_new_history(*text);
-  // Nothing goes for a history that is not whole, whoever took a part of it away.
+  // If part of the new history has been deleted, discard the rewrite and keep the old history.
   if (!are_all_there(files, history.packs)) {
     if (auto done = files.remove("vxenstored/rewrite-state"); !done) {
       return tl::unexpected(done.error());

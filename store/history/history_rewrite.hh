@@ -1,5 +1,5 @@
-// Writes the whole history anew without some values, beside the one that is there, and then puts it
-// in its place (docs/git-layout.md, "Removed values").
+// Rewrites the entire history with selected values redacted. The new history is built next to the
+// existing one and then replaces it (docs/git-layout.md, "Removed values").
 #pragma once
 
 #include <deque>
@@ -17,37 +17,39 @@
 
 namespace vxs::store {
 
-/// Writes each commit that a ref leads to once, after its parents. The commit goes into a pack of
-/// its own stretch, or of the stretch that is removed last. The old history does not change until
-/// finish_rewrite(). After an error this object must be given up.
+/// Incrementally rewrites every commit that is reachable from a ref, parents first. Each commit
+/// stays in its pack group; a commit that is in several groups is written to the one that expires
+/// last. The old history is not modified until finish_rewrite(). After an error, the object must be
+/// discarded.
 class HistoryRewrite {
  public:
-  /// The first three outlive it.
+  /// `files`, `objects` and `compactor` must outlive this object.
   HistoryRewrite(RepositoryFiles& files, ObjectStore& objects, const PackKeeper& keeper,
                  Redaction redaction);
 
-  /// Makes the place for the new packs, which are beside the others. Errors: kIo.
+  /// Creates the staging directory for the new packs. Errors: kIo.
   [[nodiscard]] HistoryResult<void> open();
-  /// Reads or writes up to `most` commits. True: the new history has all that was published, and
-  /// takes the place of the old one when finish_rewrite() is called. Errors: kDamaged, kIo.
+  /// Reads or writes up to `max_commits` commits. Returns true once the new history contains all
+  /// published commits and is ready for finish_rewrite(). Errors: kDamaged, kIo.
   [[nodiscard]] HistoryResult<bool> step(std::size_t most);
-  /// How many commits were made since the last call. `all`: that ever were.
+  /// Given the writer's total commit count, returns the number of commits added since the previous
+  /// call.
   [[nodiscard]] std::uint64_t made_since(std::uint64_t all) noexcept {
     return all - std::exchange(made_, all);
   }
-  /// What was written so far.
+  /// Returns the number of bytes written so far.
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_ + pack_.bytes(); }
 
  private:
   struct Written {
-    ObjectId commit, tree;  // the new commit, and the old tree
+    ObjectId commit, tree;  // The new commit and the original tree.
   };
   struct Ref {
     std::string name;
     ObjectId commit;
   };
 
-  /// What is left to do: refs that lead to commits which are not written.
+  /// Rescans the refs and queues those that have not been rewritten. Returns true if there are any.
   HistoryResult<bool> look_at_refs();
   HistoryResult<void> walk_back();
   HistoryResult<void> write(const ObjectId& id);
@@ -65,26 +67,26 @@ class HistoryRewrite {
   Redaction redaction_;
   RedactedTree trees_;
   PackBuilder pack_;
-  std::string stretch_;  // of pack_
+  std::string stretch_;  // Pack group of pack_.
   std::vector<std::string> packs_;
-  std::uint64_t bytes_ = 0;  // of them
+  std::uint64_t bytes_ = 0;  // Total size of packs_.
   std::uint64_t made_ = 0;
   std::vector<Ref> refs_;
-  std::vector<ObjectId> tips_;  // to which commits are yet to be found, the last one first
-  ObjectId walk_;               // from this one back; null: none
+  std::vector<ObjectId> tips_;  // Stack of ref tips that have not been walked yet.
+  ObjectId walk_;               // Next commit of the backward walk; null if no walk is in progress.
   std::deque<ObjectId> waiting_;
-  // Commits that were written. Single ones are forgotten when they are older than any transaction,
-  // unless a ref needs them.
+  // Rewritten commits by original ID. An individual commit is evicted once it is too old to be the
+  // base of a transaction, unless a ref needs it.
   std::unordered_map<ObjectId, Written, ObjectIdHash> written_;
   std::unordered_set<ObjectId, ObjectIdHash> needed_;
   std::deque<ObjectId> order_;
   std::string scratch_, branch_;
 };
 
-/// If a new history is complete, puts it in the place of the old one, of which no object remains.
-/// To be called before anything else looks at the repository. After an error or a death it goes on
-/// where it was. True: it did so. False: there is none, and what an unfinished one left is gone.
-/// Errors: kIo, kDamaged.
+/// If a completed rewrite exists, installs it and deletes every object of the old history. Must be
+/// called before any other access to the repository. If it is interrupted by an error or a crash,
+/// the next call resumes the work. Returns true if a rewrite was installed. Otherwise removes the
+/// remains of any incomplete rewrite and returns false. Errors: kIo, kDamaged.
 [[nodiscard]] HistoryResult<bool> finish_rewrite(RepositoryFiles& files);
 
 }  // namespace vxs::store

@@ -1,4 +1,4 @@
-// What the writer does with guests that are beyond their share of history.
+// HistoryWriter: aggregates the changes of guests that have exceeded their history quota.
 #include <algorithm>
 #include <array>
 #include <bit>
@@ -9,13 +9,14 @@
 namespace vxs::store {
 namespace {
 
-/// In vxenstored/over-quota: a summary was yet to be written.
+/// A line in vxenstored/over-quota which means that an aggregate commit has not been written yet.
 constexpr std::string_view kMissing = "aggregate-pending";
 constexpr std::size_t kShownHash = 12;
 
 using HandleHalves = std::array<std::uint64_t, 2>;
 
-/// "DOMID INCARNATION AT-ONCE HANDLE HANDLE"
+/// Formats a guest as "DOMID INCARNATION BURST HANDLE HANDLE", with the handle split into two
+/// numbers.
 std::string guest_line(const GuestShare::Guest& guest) {
   const auto [first, second] = std::bit_cast<HandleHalves>(guest.handle);
   std::string line = std::to_string(guest.domid);
@@ -133,7 +134,7 @@ HistoryResult<void> HistoryWriter::write_summary(Summary& summary, std::int64_t 
   });
   summary_.wait(time_us, share_.time_for(bytes, guests));
   summary.clear();
-  pack_bytes_ = objects_->pack().bytes();  // it is charged
+  pack_bytes_ = objects_->pack().bytes();  // These bytes have been charged above.
   return {};
 }
 

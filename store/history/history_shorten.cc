@@ -10,9 +10,9 @@
 namespace vxs::store {
 namespace {
 
-/// In vxenstored/ while the copy takes the epoch's place: "SEQ COMMIT".
+/// A file in vxenstored/ that exists while the copy is replacing the epoch. It contains "SEQ
+/// COMMIT".
 constexpr std::string_view kShortened = "truncate-state";
-/// So many commits each time.
 constexpr std::size_t kCopiedPerStep = 1000;
 
 }  // namespace
@@ -34,7 +34,7 @@ HistoryResult<void> HistoryWriter::read_shortened() {
     return files_.remove("vxenstored/" + std::string(kShortened));
   }
   const std::vector<std::string> stretches = keeper_->stretches();
-  for (const std::string& stretch : stretches) {  // a copy that was not finished
+  for (const std::string& stretch : stretches) {  // Delete any incomplete copy.
     if (std::ranges::find(stretches, stretch + std::string(kCopy)) == stretches.end()) continue;
     if (auto done = keeper_->drop_stretch(stretch + std::string(kCopy)); !done) return done;
   }
@@ -79,7 +79,8 @@ HistoryResult<void> HistoryWriter::go_on_copying() {
   if (auto done = files_.write_ref(epoch_ref(shortened_), end); !done) return done;
   if (auto done = files_.remove_commit_graph(); !done) return done;
   index_->look_again();
-  return read_shortened();  // the rest is what is to be done after a death here
+  // The remaining steps are the same as recovery after a crash at this point.
+  return read_shortened();
 }
 
 }  // namespace vxs::store

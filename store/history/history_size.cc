@@ -1,5 +1,5 @@
-// How the repository stays below its size: main goes on from the branch `minutes` now and then, and
-// the oldest stretch of single commits goes.
+// HistoryWriter: enforces the size limit. At the end of each epoch, main restarts from the tip of
+// rollup/1m, so that the oldest epoch of individual commits can be deleted when space is needed.
 #include <algorithm>
 #include <bit>
 #include <optional>
@@ -13,17 +13,19 @@
 namespace vxs::store {
 namespace {
 
-/// So many bytes of the size for each record of an epoch: with 2,400, which a change takes, it has
-/// less than a fortieth of the size.
+/// An epoch has one record for every this many bytes of the size limit. At a typical 2,400 bytes
+/// per change, an epoch uses less than a fortieth of the limit.
 constexpr std::uint64_t kBytesOfRecord = 100'000;
-/// An epoch in which few records wrote this part of the size ends earlier. So does what an earlier
-/// version wrote; but a clone of main, with its minutes and hours, has less.
+/// An epoch ends early once it reaches the size limit divided by this. That happens if its records
+/// are very large, or after the limit was set or lowered. A clone of main, including its rollup
+/// commits, stays below this threshold.
 constexpr std::uint64_t kLargestEpoch = 4;
-/// So many at the end of an epoch, so that a host that has just taken a store over ends it, too.
+/// Commits that the rollup may process to catch up at the end of an epoch. This is large enough
+/// that a host also ends the epoch directly after a failover.
 constexpr std::size_t kCommitsAtEnd = 200'000;
 
-/// An epoch ends before each record whose Seq is a multiple of this. So every host that writes a
-/// record's commit, early or late, makes the same one.
+/// An epoch ends before each record whose sequence number is a multiple of the result. Every host
+/// therefore produces the same commit for a record, regardless of when it writes it.
 Seq records_of_epoch(std::uint64_t size) {
   return std::bit_floor(std::max<std::uint64_t>(size / kBytesOfRecord, 1));
 }
@@ -45,7 +47,7 @@ HistoryResult<void> HistoryWriter::open_minutes() {
   if (auto done = drop_unpinned(); !done) return done;
   const auto epochs = files_.numbered_refs(std::string(kEpochs));
   if (!epochs) return tl::unexpected(epochs.error());
-  // The writer before this one died while it did the same.
+  // Finish deleting any epoch that the previous writer was deleting when it crashed.
   for (const std::string& stretch : keeper_->stretches()) {
     const auto is_it = [&](Seq seq) {
       return stretch == epoch_stretch(seq) || stretch == copy_stretch(seq);
@@ -74,23 +76,23 @@ HistoryResult<void> HistoryWriter::hold_size() {
   };
   auto done = hold();
   if (auto damage = minutes_->take_damage()) later_error_ = std::move(damage);
-  if (!done) broken_ = done.error();  // it may be half done, which open() puts right
+  if (!done) broken_ = done.error();  // The operation may be incomplete; open() repairs that.
   return done;
 }
 
 HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
   const Seq records = records_of_epoch(options_.size);
   if (options_.size == 0 || seq / records == last_added_ / records) return {};
-  // The history that is written anew has each commit where it was found: none may come to another
-  // stretch meanwhile. This epoch ends with the next one.
+  // A rewrite keeps each commit in the pack group where it found it, so commits must not change
+  // groups while it runs. This epoch is merged into the next one.
   if (is_redacting()) return {};
   if (auto done = publish(); !done) return done;
-  // A new history takes this one's place: what was done here now would not fit it.
+  // publish() may have completed a rewrite. Further changes here would not match the new history.
   if (broken_) return tl::unexpected(*broken_);
   if (minutes_->is_behind()) {
     if (auto done = follow_minutes(kCommitsAtEnd); !done) return done;
   }
-  // It is long, and an earlier version's: it ends another time.
+  // If the rollup still has a large backlog, end the epoch later.
   if (options_.size == 0 || minutes_->is_behind()) return {};
   auto done = end_epoch();
   if (!done) broken_ = done.error();
@@ -98,14 +100,14 @@ HistoryResult<void> HistoryWriter::end_epoch_before(Seq seq) {
 }
 
 HistoryResult<void> HistoryWriter::end_epoch() {
-  if (head_.commit == minutes_->tip().commit) return {};  // no commit since
-  // Conflicts may have come after the last commit of main: they go with the epoch, too.
+  if (head_.commit == minutes_->tip().commit) return {};  // No commits since the last epoch ended.
+  // Conflicts recorded after main's last commit also belong to this epoch.
   const Seq last = last_added_;
   const auto present = files_.read_ref(epoch_ref(last));
   if (!present) return tl::unexpected(present.error());
-  if (!present->is_null()) return {};  // no record since
+  if (!present->is_null()) return {};  // No records since the last epoch ended.
   if (auto done = minutes_->end_epoch(last, boot_id_); !done) return done;
-  // From here on a new writer goes on with it.
+  // Once this ref exists, a new writer completes the remaining steps after a crash.
   if (auto done = files_.write_ref(epoch_ref(last), head_.commit); !done) return done;
   if (auto done = minutes_->go_over(last); !done) return done;
   return go_on_from_minutes(last);
@@ -115,8 +117,8 @@ HistoryResult<void> HistoryWriter::go_on_from_minutes(Seq epoch) {
   if (auto done = keeper_->end_stretch(epoch_stretch(epoch)); !done) return done;
   const ObjectId tip = minutes_->tip().commit;
   if (auto done = files_.write_ref(RepositoryFiles::kMain, tip); !done) return done;
-  // Transactions that began before have a commit of `minutes` as their base, since what is in the
-  // epoch is to go.
+  // Transactions that started earlier now use a rollup/1m commit as their base, because the epoch's
+  // commits will eventually be deleted.
   window_ = std::make_unique<CommitWindow>(*objects_);
   if (const auto taken = take_head(tip); !taken) return tl::unexpected(taken.error());
   report_later(index_->begin_at(tip));
@@ -138,9 +140,9 @@ HistoryResult<void> HistoryWriter::drop_epochs() {
     const Seq oldest = epochs->front();
     if (auto done = begin_to_pin(oldest); !done || copy_) return done;
     const std::uint64_t bytes = keeper_->bytes_of(epoch_stretch(oldest));
-    const std::uint64_t kept = all - bytes + largest / 4;  // and what comes next
+    const std::uint64_t kept = all - bytes + largest / 4;  // Includes headroom for new commits.
     if (bytes > largest / 2 && kept + largest / 8 < most) {
-      // Both are there for a while.
+      // The epoch and its copy exist side by side for a while, so copy at most half.
       const double fits = static_cast<double>(most - kept) / static_cast<double>(bytes);
       return begin_to_shorten(oldest, std::min(fits, 0.5));
     }
@@ -152,7 +154,7 @@ HistoryResult<void> HistoryWriter::drop_epochs() {
 HistoryResult<void> HistoryWriter::drop_epoch(Seq epoch) {
   if (auto done = forget_conflicts(epoch); !done) return done;
   if (auto done = files_.remove_ref(epoch_ref(epoch)); !done) return done;
-  // It names commits that go. vxenstored-commit-graph.timer makes another.
+  // The commit graph refers to the deleted commits. vxenstored-commit-graph.timer rebuilds it.
   if (auto done = files_.remove_commit_graph(); !done) return done;
   for (const std::string& stretch : {epoch_stretch(epoch), copy_stretch(epoch)}) {
     if (auto done = keeper_->drop_stretch(stretch); !done) return done;
@@ -188,8 +190,8 @@ HistoryResult<void> HistoryWriter::follow_minutes(std::size_t most) {
     broken_ = done.error();
     return done;
   }
-  // What is damaged already must not keep the next records from being written. The next writer
-  // tries again.
+  // Existing damage must not prevent new records from being written. Disable the size limit until
+  // the next writer is opened.
   options_.size = 0;
   keeper_->hold(0);
   later_error_ = HistoryError{HistoryError::Kind::kDamaged, 0,

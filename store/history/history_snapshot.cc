@@ -1,4 +1,5 @@
-// Commits that carry a whole tree, since the records between were not to be had.
+// HistoryWriter: snapshot, gap and reset commits, which store a full tree because the intervening
+// records are unavailable.
 #include <utility>
 
 #include "store/history/history_writer.hh"
@@ -58,7 +59,7 @@ HistoryResult<void> HistoryWriter::add_snapshot(const Tree& tree, Seq seq, std::
   if (seq <= last_added_ && !head_.commit.is_null()) return {};
   if (auto ready = ready_shadow(); !ready) return ready;
   if (auto done = close_fold(); !done) return done;
-  begin_boot(options_.boot_id);  // the start that said so is among what is skipped
+  begin_boot(options_.boot_id);  // The start record of this boot may be among the skipped records.
   const auto root = take_tree(tree, seq, domains);
   if (!root) return tl::unexpected(root.error());
   add_own(*root, seq, time_us,

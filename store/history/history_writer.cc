@@ -16,18 +16,18 @@
 namespace vxs::store {
 namespace {
 
-/// Large packs are seldom joined, so that less is copied. But `minutes` takes in 4,000 commits with
-/// each of them (history_size.cc).
+/// Large packs need less compaction. The upper bound comes from the rollup, which processes only
+/// 4,000 commits per published pack (history_size.cc).
 constexpr std::uint64_t kPackCommits = 3600;
 constexpr std::size_t kPackBytes = 8U << 20U;
 constexpr std::size_t kShownValues = 32768;
-/// About what a directory takes that is written as a delta.
+/// Approximate size of a directory that is stored as a delta.
 constexpr std::uint64_t kBytesOfDirectory = 112;
-/// So many commits of before are indexed at a time: with each pack, and when there is time.
+/// Existing commits to index per published pack and per maintenance step.
 constexpr std::size_t kIndexedPerPack = 100;
 constexpr std::size_t kIndexedPerStep = 4000;
 
-/// As git has it.
+/// Converts a timestamp to Git's format, which is non-negative seconds.
 std::int64_t git_seconds(std::int64_t time_us) noexcept {
   return std::max<std::int64_t>(0, time_us / kSecondUs);
 }
@@ -69,12 +69,12 @@ HistoryResult<void> HistoryWriter::add(const Record& record) {
   if (fold_.empty()) pack_bytes_ = objects_->pack().bytes();
   auto done = add_record(record);
   if (!done) {
-    shadow_ready_ = false;  // it may have half of the record
+    shadow_ready_ = false;  // The record may have been partially applied.
     if (!fold_.empty()) broken_ = done.error();
     return done;
   }
   last_added_ = seq;
-  if (!fold_.empty()) return {};  // the shadow tree is not flushed
+  if (!fold_.empty()) return {};  // The shadow tree has unflushed changes and cannot be trimmed.
   if (shadow_->memory() > options_.cache_bytes / 4 * 5) shadow_->trim(options_.cache_bytes);
   return {};
 }
@@ -154,7 +154,7 @@ HistoryResult<std::string> HistoryWriter::show(std::string_view path, const Stor
     return tl::unexpected(read.error());
   }
   if (text.ends_with('\n')) text.pop_back();
-  if (is_escaped) {  // rare
+  if (is_escaped) {
     if (text == kRedacted || text == kLeftOut) return text;
     text = protocol::unescape(text).value_or(text);
   } else {
@@ -214,7 +214,8 @@ HistoryResult<HistoryWriter::Branch> HistoryWriter::write_branch(const CommitWin
   const auto root = tree.flush();
   if (!root) return tl::unexpected(root.error());
   parts.changes = *shown;
-  // Another than the transaction's own: too old for the window, or folded with later ones.
+  // Record the base that was used if the real one is outside the window or was squashed with later
+  // records.
   if (base.seq > parts.base_seq || base.older) parts.base_used = base.seq;
   const std::string message = make_message(parts);
   return Branch{write_commit(*root, {&base.commit, 1}, author_of(parts), parts.time_us, message),
@@ -250,7 +251,8 @@ HistoryResult<void> HistoryWriter::add_commit(const CommitRecord& record) {
     if (most > 1) return fold(record, parts, most, loosely);
   }
   if (auto done = close_fold(); !done) return done;
-  names_->before(record.changes);  // after the fold's message, which may have asked for a name
+  // This must follow flush_squash(), whose commit message may look up VM names.
+  names_->before(record.changes);
   std::array<ObjectId, 2> parents{head_.commit, ObjectId{}};
   std::size_t parent_count = head_.commit.is_null() ? 0 : 1;
   if (record.kind == CommitKind::kMerge && parent_count == 1) {
@@ -302,7 +304,7 @@ HistoryResult<void> HistoryWriter::fold(const CommitRecord& record, const Messag
   names_->before(record.changes);
   const auto shown = apply_all(*shadow_, record.changes, record.seq, loosely, true);
   if (!shown) return tl::unexpected(shown.error());
-  // The directories are yet to be written.
+  // The changed directories are not written until the flush, so estimate their size.
   const std::uint64_t cost = objects_->pack().bytes() - bytes +
                              kBytesOfDirectory * (1 + shadow_->changed_directories() - directories);
   fold_.add(parts, *shown, cost);
@@ -360,10 +362,11 @@ HistoryResult<void> HistoryWriter::publish() {
     broken_ = done.error();
     return done;
   }
-  // Before main is moved: who died then would not know that something is missing.
+  // Save the pending flag before updating main. Otherwise a crash in between would hide the fact
+  // that an aggregate commit is missing.
   const bool is_missing = lacks_summary_ || !summary_.empty();
   if (auto done = is_missing ? note_beyond_share() : HistoryResult<void>{}; !done) return done;
-  // While they are in memory.
+  // Index the new commits while they are still in memory.
   report_later(index_->take_in());
   if (!is_stopping()) {
     if (auto done = follow_minutes(kCommitsPerStep); !done) return done;
@@ -382,7 +385,8 @@ HistoryResult<void> HistoryWriter::publish() {
   }
   if (auto done = publish_conflicts(); !done) return done;
   if (auto done = publish_crashes(); !done) return done;
-  // For the next start too, which need not open the repository to know how far this one came.
+  // Save the last sequence number, so that the next start can read it without opening the
+  // repository.
   const auto note = [this] {
     return last_added_ > durable_seq_ ? note_newest() : HistoryResult<void>{};
   };
@@ -396,8 +400,8 @@ HistoryResult<void> HistoryWriter::publish() {
   if (shadow_ready_) shadow_->trim(options_.cache_bytes);
   report_later(index_->publish());
   if (auto done = is_redacting() ? go_on_redacting() : hold_size(); !done) return done;
-  if (broken_) return {};  // the new history has all of it
-  // Everything added is visible.
+  if (broken_) return {};  // A rewrite has completed and includes all published commits.
+  // Everything is published at this point, so compaction errors can be deferred.
   auto room = keeper_->make_room();
   while (room && *room && !is_stopping()) room = keeper_->make_room();
   report_later(room);
