@@ -13,10 +13,10 @@ namespace vxs::store::test {
 constexpr std::size_t kSector = 512;
 
 struct Inode {
-  std::string data;             ///< what programs see; never moves while mapped
-  std::string durable;          ///< what the disk holds
-  std::set<std::size_t> dirty;  ///< sectors that may differ
-  std::set<std::size_t> bad;    ///< sectors that cannot be read
+  std::string data;             ///< cached contents; never reallocated while mapped
+  std::string durable;          ///< contents of the simulated disk
+  std::set<std::size_t> dirty;  ///< sectors that may differ between `data` and `durable`
+  std::set<std::size_t> bad;    ///< unreadable sectors
   bool mapped = false;
 
   void touch(std::size_t from, std::size_t to) {
@@ -64,15 +64,15 @@ struct FaultEnv::State {
   Names durable_names;
   std::vector<Fault> faults;
   bool struck = false;
-  bool lands = false;  ///< the fault that struck last reports a failure of what was done
+  bool lands = false;  ///< copied from the most recently triggered fault
   bool frozen = false;
   bool memory = false;
-  std::uint64_t life = 0;  ///< raised by a power cut: older handles are dead
+  std::uint64_t life = 0;  ///< incremented by a power cut to invalidate older handles
   std::uint64_t capacity = 0;
   std::uint64_t operations = 0;
   std::size_t largest_read = 0;
 
-  // 0, or the errno the operation is to fail with.
+  // Returns the errno that the operation must fail with, or 0 if it may proceed.
   int strike(Op op) {
     if (frozen) return EIO;
     if (op != kRead) ++operations;
@@ -148,7 +148,7 @@ class MemoryFile final : public EnvFile {
   IoResult<void> sync() override {
     const std::scoped_lock lock(state_->mutex);
     if (const int code = strike(kSync); code != 0) {
-      // As the kernel does: what failed counts as written from now on, and is not.
+      // Like the kernel, mark the pages clean even though they were not written.
       if (!state_->frozen) inode_->dirty.clear();
       return failed(code, "fdatasync", path_);
     }

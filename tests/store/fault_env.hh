@@ -1,8 +1,9 @@
-// An Env in memory that fails, tears and forgets: the twin of the disk for tests.
+// An in-memory Env for tests that injects I/O errors, torn writes and power cuts.
 //
-// Every file has two contents, what programs see and what the disk holds; sync() and
-// sync_directory() carry the one over to the other, power_cut() goes back to the other with
-// a random part of what was never synced. Thread-safe like every Env.
+// Every file has two versions: the cached contents that readers see, and the durable contents on
+// the simulated disk. sync() and sync_directory() make cached data and directory entries durable.
+// power_cut() reverts to the durable state plus a random subset of the unsynced changes.
+// Thread-safe, like every Env.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +15,7 @@
 
 namespace vxs::store::test {
 
-/// Operations that can be told to fail; bits of a mask.
+/// Bit mask of the operations that can be made to fail.
 enum Op : unsigned {
   kCreate = 1,
   kWrite = 2,
@@ -35,37 +36,37 @@ class FaultEnv final : public Env {
   explicit FaultEnv(std::uint64_t seed = 1);
   ~FaultEnv() override;
 
-  /// The operation that is number `nth` (from 1) of the kinds in `ops` from now on fails with
-  /// `code`; with `sticky` every later one too. A failing write leaves a random prefix of its data,
-  /// or all of it with `lands`.
+  /// Makes the `nth` operation of a type in `ops` fail with errno `code`, counting from 1 and
+  /// starting now. If `sticky` is true, all later operations of these types fail too. A failing
+  /// write stores a random prefix of its data, or all of it if `full_write` is true.
   void fail(unsigned ops, std::uint64_t nth, int code, bool sticky, bool lands = false);
   void clear_faults();
-  /// True if a fault has struck since fail().
+  /// Returns true if a fault has been triggered since the last call to fail().
   [[nodiscard]] bool fault_struck() const;
-  /// Changing operations so far.
+  /// Returns the number of modifying operations so far.
   [[nodiscard]] std::uint64_t operations() const;
 
-  /// All files together; ENOSPC beyond. 0: no limit.
+  /// Limits the total size of all files. Exceeding the limit fails with ENOSPC. 0 means unlimited.
   void set_capacity(std::uint64_t bytes);
   void set_memory_file_system(bool memory);
 
-  /// The process is dead: nothing it still does has an effect, every call fails. thaw() once its
-  /// objects are destroyed.
+  /// Simulates a process crash: all further I/O fails and has no effect. Call thaw() after
+  /// destroying the objects that belonged to the crashed process.
   void freeze();
   void thaw();
-  /// Unsynced data, sizes and names are lost or kept at random, 512 bytes at a time, or all lost
-  /// unless `keeps_some`; a memory file system is empty afterwards. Open files and mappings of
-  /// before are dead.
+  /// Simulates a power cut. Unsynced data (in 512-byte sectors), file sizes and directory entries
+  /// are each kept or lost at random. If `keep_some` is false, all of them are lost. A memory file
+  /// system is emptied. Existing file handles and mappings become invalid.
   void power_cut(bool keeps_some = true);
 
-  /// XORs one byte of a file, on disk and in sight.
+  /// XORs one byte of a file with `bits`, in both the cached and the durable contents.
   void damage(const std::string& path, std::uint64_t offset, unsigned char bits = 0x40);
-  /// Reads of that byte's sector fail with EIO from now on.
+  /// Makes all later reads of the sector that contains `offset` fail with EIO.
   void make_unreadable(const std::string& path, std::uint64_t offset);
-  /// Replaces or makes a file, synced.
+  /// Creates or replaces a file and makes it durable.
   void put_file(const std::string& path, std::string contents);
   [[nodiscard]] std::string contents(const std::string& path) const;
-  /// What was asked for at most by one read of an open file, in bytes.
+  /// Returns the size in bytes of the largest read requested from an open file.
   [[nodiscard]] std::size_t largest_read() const;
   [[nodiscard]] std::vector<std::string> names() const;  ///< full paths of all files, sorted
 
@@ -82,7 +83,7 @@ class FaultEnv final : public Env {
   IoResult<void> sync_directory(const std::string& path) override;
   bool exists(const std::string& path) override;
   bool is_memory_file_system(const std::string& path) override;
-  /// What set_capacity() leaves.
+  /// Returns the free space within the limit given to set_capacity().
   Space space(const std::string& path) override;
   std::uint64_t random_bits() override;
 

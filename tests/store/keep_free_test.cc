@@ -1,4 +1,4 @@
-// Who writes through KeepFreeEnv leaves room to others, however much is written at once.
+// Tests that writes through KeepFreeEnv leave the reserved space free, regardless of their size.
 #include "store/keep_free.hh"
 
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@
 namespace vxs::store::test {
 namespace {
 
-TEST(KeepFreeEnv, NoWritePassesTheFloorHoweverLargeItIs) {
+TEST(KeepFreeEnv, RejectsWritesThatWouldUseReservedSpace) {
   FaultEnv disk;
   disk.set_capacity(1000);
   KeepFreeEnv env(disk);
@@ -21,21 +21,21 @@ TEST(KeepFreeEnv, NoWritePassesTheFloorHoweverLargeItIs) {
   ASSERT_FALSE(too_much);
   EXPECT_EQ(too_much.error().code, ENOSPC);
   EXPECT_EQ((*file)->preallocate(901).error().code, ENOSPC);
-  EXPECT_EQ(disk.contents("/f"), "") << "nothing was written of it";
+  EXPECT_EQ(disk.contents("/f"), "") << "a rejected write must not store any data";
   EXPECT_TRUE((*file)->write_at(0, std::string(900, 'x')));
   EXPECT_EQ((*file)->write_at(900, "x").error().code, ENOSPC);
   EXPECT_EQ(env.space("/").free, 0U);
 
-  // Others have what is left.
+  // Other writers can still use the reserved space.
   const auto theirs = disk.create_file("/theirs");
   EXPECT_TRUE((*theirs)->write_at(0, std::string(100, 'x')));
-  EXPECT_TRUE(env.remove_file("/f")) << "room can always be made";
+  EXPECT_TRUE(env.remove_file("/f")) << "removing a file must always be allowed";
   EXPECT_EQ(env.space("/").free, 800U);
   env.reserve([] { return 300; });
   EXPECT_EQ(env.space("/").free, 500U);
 }
 
-TEST(KeepFreeEnv, AFileSystemThatDoesNotSayHowLargeItIsHasNoFloor) {
+TEST(KeepFreeEnv, HasNoLimitIfFileSystemSizeIsUnknown) {
   FaultEnv disk;
   KeepFreeEnv env(disk);
   env.reserve([] { return 1 << 20; });

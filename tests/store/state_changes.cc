@@ -87,7 +87,7 @@ void make_fitting_change(std::mt19937_64& random, const SystemState& state, Owne
   const auto dice = random() % 20;
   const bool yes = random() % 2 == 0;
   const ConnectionId connection = 1 + random() % 6;
-  if (dice < 6) {  // a watch, or where there is one already its end
+  if (dice < 6) {  // add a watch, or remove it if it already exists
     out.path = random() % 8 == 0 ? "@introduceDomain" : "/w" + std::to_string(random() % 4);
     out.token = std::string(random() % 2, 't');
     const auto watcher = state.connections.find(connection);

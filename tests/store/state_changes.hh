@@ -1,4 +1,4 @@
-// Random changes of the state beside the tree, and what owns their strings.
+// Generators of random SystemState changes.
 #pragma once
 
 #include <random>
@@ -9,7 +9,7 @@
 
 namespace vxs::store::test {
 
-/// A change whose views point into this. Stays where it was made.
+/// A StateChange together with the strings that its views refer to. Cannot be copied or moved.
 struct OwnedStateChange {
   OwnedStateChange() = default;
   OwnedStateChange(const OwnedStateChange&) = delete;
@@ -19,10 +19,11 @@ struct OwnedStateChange {
   StateChange change;
 };
 
-/// Any change that can be encoded; extreme values now and then.
+/// Generates an arbitrary encodable change, occasionally with extreme values.
 void make_any_change(std::mt19937_64& random, OwnedStateChange& out);
 
-/// A change that fits `state`: of few domains and connections, so that they meet.
+/// Generates a change that can be applied to `state`. Uses only a few domains and connections, so
+/// that successive changes interact.
 void make_fitting_change(std::mt19937_64& random, const SystemState& state, OwnedStateChange& out);
 
 }  // namespace vxs::store::test

@@ -16,7 +16,7 @@
 namespace vxs::store::test {
 namespace {
 
-/// The plainest account of the same rules: lists, searched from end to end.
+/// A naive reference implementation of SystemState that uses linear searches.
 struct Model {
   struct Watch {
     ConnectionId connection;
@@ -32,7 +32,7 @@ struct Model {
   std::map<DomId, bool> shutdown;
   std::map<DomId, DomId> target;
   std::map<DomId, std::uint32_t> features;
-  std::map<std::pair<int, std::string>, std::uint32_t> quotas;  ///< -1: global
+  std::map<std::pair<int, std::string>, std::uint32_t> quotas;  ///< domid -1 means a global quota
 
   void drop(ConnectionId connection) {
     std::erase_if(watches, [=](const Watch& w) { return w.connection == connection; });
@@ -81,7 +81,7 @@ struct Model {
 };
 
 void expect_same_watches(const Model& model, const SystemState& state) {
-  // Connections with nothing to tell have no entry.
+  // A connection has an entry only if it has watches or its ring is disabled.
   std::set<ConnectionId> expected = model.frozen;
   for (const auto& watch : model.watches) expected.insert(watch.connection);
   std::set<ConnectionId> found;
@@ -141,7 +141,7 @@ void expect_same_domains(const Model& model, const SystemState& state) {
   EXPECT_EQ(quotas, model.quotas);
 }
 
-TEST(SystemState, EncodedDecodedAndAppliedItIsTheModel) {
+TEST(SystemState, MatchesModelAfterEncodeDecodeAndApply) {
   PermTable perms;
   RecordEncoder encoder;
   RecordDecoder decoder(perms);
@@ -186,7 +186,7 @@ class SystemStateRules : public ::testing::Test {
   SystemState state;
 };
 
-TEST_F(SystemStateRules, WhatDoesNotFitIsRefusedAndChangesNothing) {
+TEST_F(SystemStateRules, RejectsInvalidChangesWithoutSideEffects) {
   refuse(WatchAdded{40, "/a", "t", 2, true});
   refuse(WatchRemoved{40, "/a", "other"});
   refuse(WatchRemoved{41, "/a", "t"});
@@ -200,7 +200,7 @@ TEST_F(SystemStateRules, WhatDoesNotFitIsRefusedAndChangesNothing) {
   refuse(QuotaSet{8, "nodes", 1});
 }
 
-TEST_F(SystemStateRules, ADomainGoesWithItsConnectionAndAllWatches) {
+TEST_F(SystemStateRules, RemovingDomainRemovesItsConnectionAndWatches) {
   apply(WatchAdded{1, "/a", "t", {}, false});
   apply(QuotaSet{7, "nodes", 5});
   apply(DomainGone{7});
@@ -209,33 +209,35 @@ TEST_F(SystemStateRules, ADomainGoesWithItsConnectionAndAllWatches) {
   EXPECT_TRUE(state.connections.contains(1));
 }
 
-// A daemon without Xen forgot a domain whose end the journal refused; when somebody named that
-// domid again, the record that made it known was damage to the next start.
-TEST_F(SystemStateRules, Bug_AnotherLifeIsKnownThoughTheEndOfTheOneBeforeIsMissing) {
+// Regression test: without Xen, the daemon removed a domain even though the journal had rejected
+// its DomainGone record. When the domid was used again, the next recovery reported the new
+// DomainKnown record as damage.
+TEST_F(SystemStateRules, Bug_AcceptsNewInstanceWithoutPrecedingDomainGone) {
   apply(QuotaSet{7, "nodes", 5});
   apply(DomainKnown{7, 0, {}, 0});
   EXPECT_EQ(state.domains.at(7), SystemState::DomainState{});
   EXPECT_TRUE(state.connections.empty());
-  apply(DomainKnown{7, 0, {3}, 0});  // the same one again keeps what it has
+  apply(DomainKnown{7, 0, {3}, 0});  // repeating the same instance preserves its state
   apply(QuotaSet{7, "nodes", 6});
   apply(DomainKnown{7, 0, {3}, 0});
   EXPECT_EQ(state.domains.at(7).quotas.at("nodes"), 6U);
 }
 
-TEST_F(SystemStateRules, AQuotaThatTheConfigurationHasAgainIsNoStateAnyMore) {
+TEST_F(SystemStateRules, QuotaResetToConfiguredValueIsRemoved) {
   const SystemState before = state;
   apply(QuotaSet{{}, "nodes", 5});
   apply(QuotaSet{7, "nodes", 6});
   apply(QuotaSet{{}, "nodes", 8, true});
   EXPECT_TRUE(state.global_quotas.empty());
-  EXPECT_EQ(state.domains.at(7).quotas.at("nodes"), 6U) << "the domain's own is another matter";
+  EXPECT_EQ(state.domains.at(7).quotas.at("nodes"), 6U)
+      << "the per-domain quota should be unaffected";
   apply(QuotaSet{7, "nodes", 8, true});
   EXPECT_EQ(state, before);
-  apply(QuotaSet{{}, "nodes", 9, true});  // one that was never set
+  apply(QuotaSet{{}, "nodes", 9, true});  // resets a quota that was never set
   EXPECT_EQ(state, before);
 }
 
-TEST_F(SystemStateRules, AResetDropsTheWatchesAndFreezesOrThaws) {
+TEST_F(SystemStateRules, ResetDropsWatchesAndDisablesOrEnablesRing) {
   apply(ConnectionReset{40, true});
   EXPECT_TRUE(state.connections.at(40).frozen);
   EXPECT_TRUE(state.connections.at(40).watches.empty());
@@ -244,7 +246,7 @@ TEST_F(SystemStateRules, AResetDropsTheWatchesAndFreezesOrThaws) {
   EXPECT_FALSE(state.connections.contains(40));
 }
 
-TEST_F(SystemStateRules, IntroducedAgainTheDomainStaysWithItsNewRing) {
+TEST_F(SystemStateRules, ReintroductionKeepsDomainAndUpdatesRing) {
   apply(DomainFeatures{7, 2});
   apply(DomainIntroduced{7, 3, 40, 0x1234, 9});
   const auto& domain = state.domains.at(7);
@@ -255,15 +257,15 @@ TEST_F(SystemStateRules, IntroducedAgainTheDomainStaysWithItsNewRing) {
   EXPECT_EQ(state.connections.at(40).watches.size(), 2U);
 }
 
-TEST_F(SystemStateRules, WatchesKeepTheOrderOfRegistration_D10) {
+TEST_F(SystemStateRules, WatchesKeepRegistrationOrder_D10) {
   apply(WatchRemoved{40, "/a", "t"});
   apply(WatchAdded{40, "/a", "t", {}, false});
   const auto& watches = state.connections.at(40).watches;
   EXPECT_LT(watches.find("/b", "t")->number, watches.find("/a", "t")->number);
 }
 
-// What a checkpoint's thread reads, while requests go on.
-TEST(SystemState, ACopyStaysWhatItWasAndWatchesStayWhereTheyAre) {
+// The checkpoint thread reads a copy while requests continue to modify the original.
+TEST(SystemState, CopyIsIsolatedAndWatchAddressesAreStable) {
   OwnedStateChange made;
   std::mt19937_64 random(7);
   SystemState state;

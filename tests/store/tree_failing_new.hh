@@ -1,11 +1,12 @@
-// Replaces the operators new and delete of the binary it is linked to.
+// Allocation failure injection. Linking this file replaces the global operator new and delete.
 #pragma once
 
 namespace vxs::store::test {
 
-/// The allocation after `number` more fails, once; negative: none does.
+/// Lets `count` more allocations succeed and makes the next one fail, once. A negative value
+/// disables the failure.
 void fail_allocation(long number);
-/// True if it has (or none was to).
+/// Returns true if the requested failure has occurred, or if none was requested.
 [[nodiscard]] bool allocation_failed();
 
 }  // namespace vxs::store::test

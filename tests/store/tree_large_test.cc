@@ -1,4 +1,5 @@
-// Directories with very many children, very deep trees, and what comes between two forms.
+// Tests very large directories, very deep trees, and the transition between the small and large
+// child set representations.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -54,7 +55,7 @@ class TreeLarge : public ::testing::Test {
   Seq seq_ = 0;
 };
 
-TEST_F(TreeLarge, ManyChildrenAreFoundOrderedSlicedAndRemovedInAnyOrder) {
+TEST_F(TreeLarge, LargeDirectorySupportsLookupListingAndRemoval) {
   std::mt19937 random(7);
   std::vector<std::string> names;
   for (std::size_t i = 0; i < kMany; ++i) names.push_back("child" + std::to_string(i * 7));
@@ -72,7 +73,7 @@ TEST_F(TreeLarge, ManyChildrenAreFoundOrderedSlicedAndRemovedInAnyOrder) {
       const std::size_t offset = random() % (whole.size() + 10);
       ASSERT_EQ(slice_difference(tree.root(), whole, offset, random() % 4096), "");
     }
-    // B6: page by page.
+    // B6: read the list one page at a time.
     std::string pages;
     while (!tree.root().append_child_names(pages, pages.size(), 4094)) continue;
     EXPECT_EQ(pages, whole);
@@ -105,7 +106,7 @@ TEST_F(TreeLarge, ManyChildrenAreFoundOrderedSlicedAndRemovedInAnyOrder) {
   }
 }
 
-TEST_F(TreeLarge, EveryOffsetAndLimitIsRightAroundTheChangeOfForm) {
+TEST_F(TreeLarge, SlicesAreCorrectAcrossRepresentationChange) {
   Tree tree = empty_tree();
   std::vector<std::string> names;
   const auto check = [&] {
@@ -130,7 +131,7 @@ TEST_F(TreeLarge, EveryOffsetAndLimitIsRightAroundTheChangeOfForm) {
   }
 }
 
-TEST_F(TreeLarge, NamesOfAnyLengthFillTheLeavesOfTheOrder) {
+TEST_F(TreeLarge, OrderLeavesHoldNamesOfAnyLength) {
   Tree tree = empty_tree();
   std::vector<std::string> names;
   for (std::size_t i = 0; i < 200; ++i) {
@@ -143,7 +144,7 @@ TEST_F(TreeLarge, NamesOfAnyLengthFillTheLeavesOfTheOrder) {
   }
 }
 
-TEST_F(TreeLarge, ChangingOneChildOfManyCopiesLittle) {
+TEST_F(TreeLarge, WriteInLargeDirectoryCopiesFewBytes) {
   Tree tree = empty_tree();
   for (std::size_t i = 0; i < kMany; ++i) ASSERT_TRUE(create(tree, "/" + std::to_string(i)));
   const Tree snapshot = tree;
@@ -157,7 +158,7 @@ TEST_F(TreeLarge, ChangingOneChildOfManyCopiesLittle) {
   EXPECT_EQ(tree.find("/77")->value(), "new");
 }
 
-TEST_F(TreeLarge, PathOfAThousandComponents) {
+TEST_F(TreeLarge, PathWithThousandComponents) {
   Tree tree = empty_tree();
   std::string path;
   std::vector<std::string> paths;
@@ -180,7 +181,7 @@ TEST_F(TreeLarge, PathOfAThousandComponents) {
   EXPECT_EQ(snapshot.node_count(), 1'001U);
 }
 
-TEST_F(TreeLarge, DepthOfAHundredThousandIsLoadedAndFreedWithoutRecursion) {
+TEST_F(TreeLarge, VeryDeepTreeIsLoadedAndFreedWithoutRecursion) {
   constexpr std::size_t kDepth = 100'000;
   Tree tree = empty_tree();
   std::string path;
@@ -196,7 +197,7 @@ TEST_F(TreeLarge, DepthOfAHundredThousandIsLoadedAndFreedWithoutRecursion) {
   EXPECT_EQ(other.node_count(), 3U);
 }
 
-TEST_F(TreeLarge, ManyVersionsOfALargeDirectoryShareIt) {
+TEST_F(TreeLarge, ManyVersionsShareLargeDirectory) {
   constexpr std::size_t kDomains = 1'000;
   Tree tree = empty_tree();
   for (std::size_t i = 0; i < kDomains; ++i) ASSERT_TRUE(create(tree, "/" + std::to_string(i)));

@@ -1,4 +1,4 @@
-// What a change leaves behind when memory runs out: operator new fails at every place in turn.
+// Tests the tree's exception safety by making each allocation of a change fail in turn.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -15,7 +15,7 @@ namespace {
 class TreeMemory : public ::testing::Test {
  protected:
   TreeMemory() {
-    stats_.pool.set_limit(0);  // every block comes from operator new
+    stats_.pool.set_limit(0);  // disable pooling so that every block comes from operator new
     const std::array<protocol::PermEntry, 1> entries{{{0, protocol::Access::kNone, 0}}};
     perms_ = table_.intern(entries);
   }
@@ -29,7 +29,8 @@ class TreeMemory : public ::testing::Test {
     }
     return tree;
   }
-  /// Fails `change` at its first, second, … allocation until it succeeds.
+  /// Applies `change` repeatedly, failing its first allocation, then its second, and so on until it
+  /// succeeds. Checks that each failure leaves the tree unchanged.
   void expect_strong(std::size_t children, bool shared, const Change& change) {
     expect_strong(children, shared, std::span(&change, 1));
   }
@@ -62,7 +63,7 @@ class TreeMemory : public ::testing::Test {
         ASSERT_GT(reachable, 0U);
       } else {
         ASSERT_EQ(stats_.total_bytes, snapshot.bytes() + tree.bytes()) << fail_at;
-        // And it goes on working.
+        // The tree must remain usable.
         if (threw) {
           ASSERT_TRUE(tree.apply_run(run, 2));
           ASSERT_EQ(stats_.total_bytes, snapshot.bytes() + tree.bytes()) << fail_at;
@@ -81,7 +82,7 @@ class TreeMemory : public ::testing::Test {
 
 class TreeMemoryOfForms : public TreeMemory, public ::testing::WithParamInterface<std::size_t> {};
 
-TEST_P(TreeMemoryOfForms, FailedAllocationChangesNoContent) {
+TEST_P(TreeMemoryOfForms, FailedAllocationLeavesTreeUnchanged) {
   const std::size_t children = GetParam();
   const std::string last = "/dir/child" + std::to_string(children - 1);
   const std::string big(3'000, 'v');
@@ -97,7 +98,7 @@ TEST_P(TreeMemoryOfForms, FailedAllocationChangesNoContent) {
   }
 }
 
-TEST_P(TreeMemoryOfForms, FailedAllocationInARunMakesNoneOfItsNodes) {
+TEST_P(TreeMemoryOfForms, FailedAllocationInRunCreatesNoNodes) {
   const std::size_t children = GetParam();
   const std::string big(3'000, 'v');
   const std::array<Change, 4> run{{{ChangeKind::kCreate, true, "/dir/new", "", perms_},
@@ -108,8 +109,9 @@ TEST_P(TreeMemoryOfForms, FailedAllocationInARunMakesNoneOfItsNodes) {
   for (const bool shared : {false, true}) expect_strong(children, shared, run);
 }
 
-// Blocks of a large set that were made for the new child and stay are counted all the same.
-TEST_F(TreeMemory, Bug_AFailedRunKeepsTheCountOfItsParentsBytes) {
+// Blocks that a large child set allocated for the new child may remain after the failure, and must
+// still be counted.
+TEST_F(TreeMemory, Bug_FailedRunKeepsParentByteCountAccurate) {
   const std::array<Change, 2> run{{{ChangeKind::kCreate, true, "/dir/new", "", perms_},
                                    {ChangeKind::kCreate, false, "/dir/new/a", "v", perms_}}};
   for (std::size_t children = kSmallMost; children < kSmallMost + 120; ++children) {
@@ -117,7 +119,7 @@ TEST_F(TreeMemory, Bug_AFailedRunKeepsTheCountOfItsParentsBytes) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Forms, TreeMemoryOfForms,
+INSTANTIATE_TEST_SUITE_P(ChildCounts, TreeMemoryOfForms,
                          ::testing::Values(1, 2, kLargeLeast + 1, kSmallMost, kSmallMost + 1, 64,
                                            1'100));
 

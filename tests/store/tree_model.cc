@@ -16,7 +16,7 @@ std::string names_of(const ModelNode& node) {
   return names;
 }
 
-/// What the contract says of a slice, said with a loop over the names.
+/// A straightforward implementation of the append_child_names() contract.
 std::pair<std::string, bool> expected_slice(const std::string& whole, std::size_t offset,
                                             std::size_t limit) {
   std::string out;
@@ -35,15 +35,15 @@ std::string node_difference(const std::string& path, const ModelNode& want, cons
   if (node.generation() != want.generation) return path + ": generation";
   if (node.child_count() != want.children.size()) return path + ": child count";
   const std::string names = names_of(want);
-  if (node.child_names_bytes() != names.size()) return path + ": bytes of child names";
+  if (node.child_names_bytes() != names.size()) return path + ": size of child names";
   NodeCursor cursor(node);
   for (const std::string& name : want.children) {
-    if (!cursor || cursor->name() != name) return path + ": cursor before " + name;
+    if (!cursor || cursor->name() != name) return path + ": cursor is not at " + name;
     if (node.find_child(name) != &*cursor) return path + ": find_child " + name;
     cursor.next();
   }
-  if (cursor) return path + ": cursor has more";
-  if (node.find_child("missing") != nullptr) return path + ": finds what is missing";
+  if (cursor) return path + ": cursor returns extra children";
+  if (node.find_child("missing") != nullptr) return path + ": found a nonexistent child";
   for (const std::size_t limit : {std::size_t{0}, std::size_t{7}, std::size_t{64}, names.size()}) {
     const std::size_t step = names.size() < 100 ? 1 : names.size() / 41;
     for (std::size_t offset = 0; offset <= names.size(); offset += step) {
@@ -67,7 +67,7 @@ std::string slice_difference(const Node& node, const std::string& whole, std::si
   const bool end = node.append_child_names(out, offset, limit);
   const auto [want, want_end] = expected_slice(whole, offset, limit);
   if (out == "before" + want && end == want_end) return "";
-  return "names from " + std::to_string(offset) + " within " + std::to_string(limit);
+  return "child names at offset " + std::to_string(offset) + " with limit " + std::to_string(limit);
 }
 
 TreeModel::TreeModel(const PermRef& perms) {
@@ -146,18 +146,18 @@ std::string TreeModel::difference(const Tree& tree) const {
   std::string wrong;
   tree.walk([&](std::string_view path, const Node& node) {
     if (at == order.size() || path != order[at]) {
-      wrong = "walk meets " + std::string(path);
+      wrong = "walk visited unexpected path " + std::string(path);
     } else if (tree.find(path) != &node) {
       wrong = std::string(path) + ": find";
     } else if (tree.find(child_path(path, "missing")) != nullptr) {
-      wrong = std::string(path) + ": finds what is missing";
+      wrong = std::string(path) + ": found a nonexistent child";
     } else {
       wrong = node_difference(order[at], nodes_.at(order[at]), node);
     }
     ++at;
     return wrong.empty();
   });
-  if (wrong.empty() && at != order.size()) wrong = "walk ends early";
+  if (wrong.empty() && at != order.size()) wrong = "walk ended early";
   return wrong;
 }
 
@@ -172,7 +172,7 @@ Tree TreeModel::loaded(TreeStats& stats) const {
     const ModelNode& node = nodes_.at(path);
     fine = tree.load(path, node.value, node.perms, node.generation) && fine;
   }
-  // A tree that did not load differs in any comparison.
+  // If loading failed, return an empty tree so that the comparison fails.
   if (!fine) tree = Tree(stats, perms, perms, perms);
   return tree;
 }

@@ -1,5 +1,5 @@
-// The tree done the naive way: a map of paths, copied whole for a snapshot. What the real one is
-// compared with.
+// A naive reference implementation of Tree for comparison in tests. It is a map of paths, and a
+// snapshot is a full copy.
 #pragma once
 
 #include <map>
@@ -23,13 +23,14 @@ class TreeModel {
   explicit TreeModel(const PermRef& perms);
 
   bool apply(const Change& change, Seq seq);
-  /// Empty if `tree` has exactly this content by everything it can be asked; else what differs.
+  /// Compares `tree` with the model through all of its accessors. Returns a description of the
+  /// first difference, or "" if there is none.
   [[nodiscard]] std::string difference(const Tree& tree) const;
-  /// A tree of another family with the same content, by load() in pre-order.
+  /// Builds an independent Tree with the same contents by calling load() in pre-order.
   [[nodiscard]] Tree loaded(TreeStats& stats) const;
 
   [[nodiscard]] const std::map<std::string, ModelNode>& nodes() const { return nodes_; }
-  /// All paths in pre-order, children in creation order.
+  /// Returns all paths in pre-order, with children in creation order.
   [[nodiscard]] std::vector<std::string> paths() const;
 
  private:
@@ -37,10 +38,11 @@ class TreeModel {
   std::map<std::string, ModelNode> special_;
 };
 
-/// `parent` + "/" + `name`.
+/// Returns `parent` + "/" + `name`.
 [[nodiscard]] std::string child_path(std::string_view parent, std::string_view name);
 
-/// Checks append_child_names(offset, limit) against `whole`, the list as it should be.
+/// Checks append_child_names(offset, limit) against `all_names`, the expected complete list.
+/// Returns a description of the mismatch, or "" if there is none.
 [[nodiscard]] std::string slice_difference(const Node& node, const std::string& whole,
                                            std::size_t offset, std::size_t limit);
 

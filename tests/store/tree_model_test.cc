@@ -1,5 +1,5 @@
-// Random changes on random versions of a family, compared with the naive model. Built a second
-// time with hashes of three bits, so that names collide everywhere.
+// Applies random changes to random versions of a tree and compares the results with the reference
+// model. The test is built a second time with 3-bit hashes to force name collisions.
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
@@ -26,7 +26,7 @@ enum class StepKind : std::uint8_t {
   kMisfit,
 };
 
-/// Numbers that a run interprets modulo what it finds, so that any part of a sequence is one too.
+/// The numbers are interpreted modulo the current state, so any subsequence of steps is also valid.
 struct Step {
   StepKind kind;
   unsigned handle;
@@ -124,8 +124,8 @@ class Family {
     for (const Handle& handle : handles_) RC_ASSERT(handle.model.difference(handle.tree) == "");
   }
 
-  /// Every version loads into an equal tree of another family; the last version left is all the
-  /// memory there is, and then there is none.
+  /// Checks that every version can be loaded into an equal, independent tree, that the last
+  /// remaining version accounts for all memory, and that destroying it frees everything.
   void check_end() {
     check_all();
     while (!handles_.empty()) {
@@ -183,7 +183,7 @@ class Family {
     change(handle,
            {ChangeKind::kCreate, false, path, make_value(extra), perms_[extra % perms_.size()]});
   }
-  /// The tree takes them at once, the model one after the other.
+  /// Applies a run to the tree in one call, and to the model one change at a time.
   void create_run(Handle& handle, std::string path, unsigned name, unsigned extra) {
     const unsigned count = 2 + extra % 4;
     const Seq step = extra % 2;
@@ -227,7 +227,7 @@ class Family {
                                                    "/", "/no/way", "@no",  "@introduceDomain"};
     const std::string& path = kPaths[number % kPaths.size()];
     const auto kind = static_cast<ChangeKind>(1 + number / 8 % 3);
-    if (path == "/" && kind == ChangeKind::kWrite) return;  // that fits
+    if (path == "/" && kind == ChangeKind::kWrite) return;  // this change would be valid
     change(handle, {kind, false, path, "v", perms_[0]});
     change(handle, {ChangeKind::kCreate, false, child_path(place, "no-perms"), "v", {}});
   }

@@ -1,4 +1,4 @@
-// The tree's contract, function by function.
+// Unit tests for the public interface of Tree and PermTable.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -36,7 +36,7 @@ class TreeTest : public ::testing::Test {
   Tree tree_{stats_, perms_, perms_, other_perms_};
 };
 
-TEST_F(TreeTest, C7_BeginsWithTheRootAndTwoHiddenSpecialNodes) {
+TEST_F(TreeTest, C7_StartsWithRootAndTwoHiddenSpecialNodes) {
   EXPECT_EQ(tree_.node_count(), 1U);
   EXPECT_EQ(tree_.find("/"), &tree_.root());
   EXPECT_EQ(tree_.root().name(), "");
@@ -47,7 +47,7 @@ TEST_F(TreeTest, C7_BeginsWithTheRootAndTwoHiddenSpecialNodes) {
   EXPECT_EQ(tree_.root().find_child("@releaseDomain"), nullptr);
 }
 
-TEST_F(TreeTest, ACacheFindsWhatFindDoesWhateverWasAskedBefore) {
+TEST_F(TreeTest, NodeCacheMatchesFindInAnyLookupOrder) {
   for (const auto* path : {"/a", "/a/b", "/a/b/c", "/a/bc", "/ab", "/ab/b"}) {
     ASSERT_TRUE(create(path));
   }
@@ -64,7 +64,7 @@ TEST_F(TreeTest, ACacheFindsWhatFindDoesWhateverWasAskedBefore) {
   }
 }
 
-TEST_F(TreeTest, LookupTellsTheDeepestAncestor) {
+TEST_F(TreeTest, LookupReturnsDeepestAncestor) {
   ASSERT_TRUE(create("/a"));
   ASSERT_TRUE(create("/a/bc"));
   const auto expect = [this](std::string_view path, std::string_view ancestor, bool found,
@@ -88,7 +88,7 @@ TEST_F(TreeTest, LookupTellsTheDeepestAncestor) {
   expect("//a", "/", false, 1);
 }
 
-TEST_F(TreeTest, FindChildTakesOneNameOnly) {
+TEST_F(TreeTest, FindChildAcceptsOnlySingleComponent) {
   ASSERT_TRUE(create("/a"));
   ASSERT_TRUE(create("/a/b"));
   EXPECT_NE(tree_.root().find_child("a"), nullptr);
@@ -97,19 +97,19 @@ TEST_F(TreeTest, FindChildTakesOneNameOnly) {
   EXPECT_EQ(tree_.root().find_child(""), nullptr);
 }
 
-TEST_F(TreeTest, NamesOfEveryLengthAreToldApart) {
-  // Lengths around the word size, names that differ in one byte only, bytes above 127.
+TEST_F(TreeTest, DistinguishesNamesOfEveryLength) {
+  // Cover lengths around the word size, names that differ in one byte, and bytes above 127.
   std::vector<std::string> names;
   for (std::size_t size = 1; size <= 40; ++size) {
     std::string name(size, 'a');
     names.push_back(name);
     name.back() = 'b';
     names.push_back(name);
-    name.back() = '\xAF';  // '/' with the high bit
+    name.back() = '\xAF';  // '/' with the high bit set
     names.push_back(name);
     name.back() = '.';  // the byte before '/'
     names.push_back(name);
-    name.back() = '0';  // the byte after it
+    name.back() = '0';  // the byte after '/'
     names.push_back(name);
   }
   ASSERT_TRUE(create("/dir"));
@@ -122,13 +122,13 @@ TEST_F(TreeTest, NamesOfEveryLengthAreToldApart) {
     const std::string path = "/" + name + "/x";
     ASSERT_NE(tree_.find(path), nullptr) << name;
     EXPECT_EQ(tree_.find(path)->value(), name);
-    // Whatever follows in memory, the view's end counts.
+    // find() must stop at the end of the view, regardless of the bytes that follow it.
     const std::string longer = path + "tail/more";
     EXPECT_EQ(tree_.find(std::string_view(longer).substr(0, path.size())), tree_.find(path));
   }
 }
 
-TEST_F(TreeTest, ScanHashesAComponentAsTheNameAlone) {
+TEST_F(TreeTest, ScannedComponentHashesLikeStandaloneName) {
   const std::string path = "/local/domain/12345/a-long-component-name/x/eight888/end";
   std::size_t from = 1;
   while (from < path.size()) {
@@ -143,7 +143,7 @@ TEST_F(TreeTest, ScanHashesAComponentAsTheNameAlone) {
   }
 }
 
-TEST_F(TreeTest, GenerationsAreTheNodesAndTheParentsWhoseChildSetChanges) {
+TEST_F(TreeTest, ParentGenerationChangesOnlyWithChildSet) {
   ASSERT_TRUE(create("/a", "", 5));
   ASSERT_TRUE(create("/a/b", "", 6));
   EXPECT_EQ(tree_.root().generation(), 5U);
@@ -158,7 +158,7 @@ TEST_F(TreeTest, GenerationsAreTheNodesAndTheParentsWhoseChildSetChanges) {
   EXPECT_EQ(tree_.root().generation(), 5U);
 }
 
-TEST_F(TreeTest, ChangesThatDoNotFitAreRefusedAndLeaveTheVersion) {
+TEST_F(TreeTest, RejectsInvalidChangesAndKeepsVersion) {
   ASSERT_TRUE(create("/a"));
   const Tree before = tree_;
   EXPECT_FALSE(create("/a"));
@@ -185,7 +185,7 @@ TEST_F(TreeTest, ChangesThatDoNotFitAreRefusedAndLeaveTheVersion) {
   EXPECT_FALSE(tree_.same_version(before));
 }
 
-TEST_F(TreeTest, RunLengthIsThatOfAChainOfNewNodesEachTheParentOfTheNext) {
+TEST_F(TreeTest, RunLengthCountsChainOfNestedCreates) {
   using K = ChangeKind;
   const auto length = [this](const std::vector<std::pair<K, std::string>>& steps) {
     std::vector<Change> changes;
@@ -203,7 +203,7 @@ TEST_F(TreeTest, RunLengthIsThatOfAChainOfNewNodesEachTheParentOfTheNext) {
   EXPECT_EQ(length({{K::kCreate, "/"}, {K::kCreate, "/a"}}), 1U);
 }
 
-TEST_F(TreeTest, ARunThatDoesNotFitChangesNothing) {
+TEST_F(TreeTest, InvalidRunChangesNothing) {
   ASSERT_TRUE(create("/a"));
   const Tree before = tree_;
   const auto run = [this](std::string_view top, std::string_view name, std::string_view value,
@@ -216,7 +216,7 @@ TEST_F(TreeTest, ARunThatDoesNotFitChangesNothing) {
     EXPECT_EQ(run_length(changes), changes.size());
     return tree_.apply_run(changes, 5);
   };
-  EXPECT_FALSE(run("/a", "x", "", perms_)) << "it exists";
+  EXPECT_FALSE(run("/a", "x", "", perms_)) << "the first node already exists";
   EXPECT_FALSE(run("/no/parent", "x", "", perms_));
   EXPECT_FALSE(run("relative", "x", "", perms_));
   EXPECT_FALSE(run("//b", "x", "", perms_));
@@ -232,7 +232,7 @@ TEST_F(TreeTest, ARunThatDoesNotFitChangesNothing) {
   EXPECT_EQ(tree_.find("/b/m/x")->value(), "v");
 }
 
-TEST_F(TreeTest, WritingInPlaceEqualsWritingACopy) {
+TEST_F(TreeTest, InPlaceWriteMatchesCopyOnWrite) {
   ASSERT_TRUE(create("/a"));
   ASSERT_TRUE(create("/a/b", "old"));
   Tree copied = tree_;
@@ -249,7 +249,7 @@ TEST_F(TreeTest, WritingInPlaceEqualsWritingACopy) {
   }
 }
 
-TEST_F(TreeTest, UnsharedWritesStayWhereTheyAre) {
+TEST_F(TreeTest, UnsharedNodeIsWrittenInPlace) {
   ASSERT_TRUE(create("/a"));
   ASSERT_TRUE(create("/a/b", "old"));
   const Node* root = &tree_.root();
@@ -261,7 +261,7 @@ TEST_F(TreeTest, UnsharedWritesStayWhereTheyAre) {
   EXPECT_EQ(stats_.total_bytes, bytes);
 }
 
-TEST_F(TreeTest, ABigValueDoesNotKeepItsMemoryWhenASmallOneFollows) {
+TEST_F(TreeTest, ShrinkingValueReleasesMemory) {
   ASSERT_TRUE(create("/a"));
   const std::size_t bytes = tree_.bytes();
   ASSERT_TRUE(write(tree_, "/a", std::string(4'000, 'x')));
@@ -271,7 +271,7 @@ TEST_F(TreeTest, ABigValueDoesNotKeepItsMemoryWhenASmallOneFollows) {
   EXPECT_EQ(tree_.bytes(), stats_.total_bytes);
 }
 
-TEST_F(TreeTest, AValueMayBeWrittenOverItselfFromTheTree) {
+TEST_F(TreeTest, NewValueMayAliasOldValue) {
   ASSERT_TRUE(create("/a", "0123456789"));
   ASSERT_TRUE(write(tree_, "/a", tree_.find("/a")->value().substr(2)));
   EXPECT_EQ(tree_.find("/a")->value(), "23456789");
@@ -280,7 +280,7 @@ TEST_F(TreeTest, AValueMayBeWrittenOverItselfFromTheTree) {
   EXPECT_EQ(tree_.find("/a")->value(), "456789");
 }
 
-TEST_F(TreeTest, SpecialNodesArePartOfTheVersion) {
+TEST_F(TreeTest, SpecialNodesAreVersioned) {
   const Tree before = tree_;
   ASSERT_TRUE(tree_.apply({ChangeKind::kSetPerms, false, "@releaseDomain", {}, perms_}, 4));
   EXPECT_FALSE(tree_.same_version(before));
@@ -290,7 +290,7 @@ TEST_F(TreeTest, SpecialNodesArePartOfTheVersion) {
   EXPECT_NE(tree_.state_hash(), before.state_hash());
 }
 
-TEST_F(TreeTest, WalkIsPreOrderInCreationOrderAndStopsWhenTold) {
+TEST_F(TreeTest, WalkIsPreOrderInCreationOrderAndCanStopEarly) {
   for (const char* path : {"/b", "/a", "/b/y", "/a/z", "/b/x", "/c"}) ASSERT_TRUE(create(path));
   std::string seen;
   tree_.walk([&seen](std::string_view path, const Node&) {
@@ -315,7 +315,7 @@ TEST_F(TreeTest, WalkIsPreOrderInCreationOrderAndStopsWhenTold) {
   EXPECT_EQ(seen, "/b=b /b/y=y /b/x=x @releaseDomain=@releaseDomain ");
 }
 
-TEST_F(TreeTest, StateHashSeesEverything) {
+TEST_F(TreeTest, StateHashCoversAllNodeProperties) {
   std::vector<std::uint64_t> hashes{tree_.state_hash()};
   const auto differs = [this, &hashes] {
     const std::uint64_t hash = tree_.state_hash();
@@ -328,7 +328,7 @@ TEST_F(TreeTest, StateHashSeesEverything) {
   ASSERT_TRUE(write(tree_, "/a", "w", 2)), differs();
   ASSERT_TRUE(tree_.apply({ChangeKind::kSetPerms, false, "/a", {}, other_perms_}, 2)), differs();
   ASSERT_TRUE(create("/a/c", "", 2)), differs();
-  // The children's order alone.
+  // Change only the order of the children.
   ASSERT_TRUE(remove(tree_, "/b", 3)), differs();
   ASSERT_TRUE(create("/b", "v", 3)), differs();
   const std::uint64_t order = tree_.state_hash();
@@ -352,7 +352,7 @@ TEST_F(TreeTest, StateHashComparesPermissionsByContentAcrossTables) {
   EXPECT_EQ(tree_.state_hash(), other.state_hash());
 }
 
-TEST_F(TreeTest, LoadInAnyOrderOfParentsFirstAndAmongChangesAndCopies) {
+TEST_F(TreeTest, LoadAcceptsParentsFirstMixedWithChangesAndCopies) {
   ASSERT_TRUE(tree_.load("/", "root", other_perms_, 3));
   ASSERT_TRUE(tree_.load("@introduceDomain", "", other_perms_, 4));
   EXPECT_FALSE(tree_.load("@other", "", perms_, 4));
@@ -365,7 +365,7 @@ TEST_F(TreeTest, LoadInAnyOrderOfParentsFirstAndAmongChangesAndCopies) {
   EXPECT_FALSE(tree_.load("/a/", "3", perms_, 7));
   EXPECT_FALSE(tree_.load("/a/y", "3", {}, 7));
   ASSERT_TRUE(tree_.load("/a/x/y", "4", perms_, 8));
-  const Tree snapshot = tree_;  // now the cursor's nodes are shared
+  const Tree snapshot = tree_;  // the load cursor's nodes are now shared
   ASSERT_TRUE(tree_.load("/a/x/y/z", "5", perms_, 9));
   EXPECT_EQ(snapshot.find("/a/x/y/z"), nullptr);
   ASSERT_TRUE(remove(tree_, "/a/x/y", 10));
@@ -379,7 +379,7 @@ TEST_F(TreeTest, LoadInAnyOrderOfParentsFirstAndAmongChangesAndCopies) {
   EXPECT_EQ(tree_.node_count(), 5U);
 }
 
-TEST_F(TreeTest, HandlesMoveAndAssign) {
+TEST_F(TreeTest, HandlesSupportMoveAndAssignment) {
   ASSERT_TRUE(create("/a"));
   Tree copy(tree_);
   ASSERT_TRUE(write(copy, "/a", "x"));
@@ -395,7 +395,7 @@ TEST_F(TreeTest, HandlesMoveAndAssign) {
   EXPECT_EQ(copy.find("/a")->value(), "x");
 }
 
-TEST_F(TreeTest, AnotherThreadReadsASnapshotWhileTheOwnerChangesTheHead) {
+TEST_F(TreeTest, SnapshotIsReadableFromAnotherThreadDuringWrites) {
   for (int i = 0; i < 200; ++i) ASSERT_TRUE(create("/" + std::to_string(i), "value"));
   const Tree snapshot = tree_;
   const std::uint64_t hash = snapshot.state_hash();
@@ -416,7 +416,7 @@ TEST_F(TreeTest, AnotherThreadReadsASnapshotWhileTheOwnerChangesTheHead) {
   reader.join();
 }
 
-TEST(PermTable, KeepsEachListOnceAndForgetsItWithTheLastReference) {
+TEST(PermTable, DeduplicatesListsAndFreesThemWithLastReference) {
   PermTable table;
   const std::size_t empty = table.bytes();
   using protocol::Access;
@@ -443,7 +443,7 @@ TEST(PermTable, KeepsEachListOnceAndForgetsItWithTheLastReference) {
   EXPECT_EQ(table.bytes(), empty);
 }
 
-TEST(PermTable, GrowsWithItsLists) {
+TEST(PermTable, GrowsToHoldManyLists) {
   PermTable table;
   std::vector<PermRef> refs;
   for (unsigned i = 0; i < 10'000; ++i) {

@@ -1,4 +1,5 @@
-// A start that fails in each stage: the one cause that is named, and nothing that follows from it.
+// Tests the diagnosis of a VM start that fails at each possible stage. The diagnosis must report
+// the root cause and not one of its consequences.
 #include <gtest/gtest.h>
 
 #include "tests/store/diagnosis/story.hh"
@@ -6,7 +7,8 @@
 namespace vxs::diagnosis {
 namespace {
 
-/// "vif0 hotplug_error"; what it says is in `text`.
+/// Returns the diagnosed device and cause, such as "vif0 hotplug_error". Stores the explanation in
+/// `text` unless it is null.
 std::string cause(Story& story, std::string* text = nullptr) {
   const auto found = story.diagnose().cause;
   if (!found) return "none";
@@ -19,7 +21,7 @@ bool has(const std::string& text, std::string_view part) {
   return text.find(part) != std::string::npos;
 }
 
-TEST(FailedStart, TheHotplugScriptSaysWhatIsMissing) {
+TEST(FailedStart, HotplugScriptReportsError) {
   Story story;
   story.create().add_vif().back("2").hotplug("error", "Could not find bridge device xenbr1");
   story.after(0.2).take_away("vif/0", "vif/5/0").destroy();
@@ -28,20 +30,20 @@ TEST(FailedStart, TheHotplugScriptSaysWhatIsMissing) {
   EXPECT_EQ(text, "hotplug script vif-bridge failed: Could not find bridge device xenbr1");
 }
 
-TEST(FailedStart, TheHotplugScriptHangsUntilLibxlKillsIt) {
+TEST(FailedStart, HotplugScriptHangsUntilKilledByLibxl) {
   Story story;
   story.create().add_vbd().back("2", "vbd/5/51712").found_disk();
   story.add_vif().back("2").after(40).take_away("vif/0", "vif/5/0").destroy();
   EXPECT_EQ(cause(story), "vif0 hotplug_timeout");
 }
 
-TEST(FailedStart, AHangingScriptThatUdevStartedLetsTheGuestRun) {
+TEST(FailedStart, UdevHotplugScriptHangsWhileGuestRuns) {
   Story story;
   story.create().add_vif().back("2").after(3).front("4").after(100);
   EXPECT_EQ(cause(story), "vif0 hotplug_timeout");
 }
 
-TEST(FailedStart, AScriptThatStillRunsMayYetSucceed) {
+TEST(FailedStart, RunningHotplugScriptIsReportedAsPending) {
   Story story;
   story.create().add_vif().back("2").after(1);
   EXPECT_EQ(cause(story), "vif0 hotplug_timeout");
@@ -50,13 +52,14 @@ TEST(FailedStart, AScriptThatStillRunsMayYetSucceed) {
   EXPECT_FALSE(story.diagnose().cause->patience_us.has_value());
 }
 
-TEST(FailedStart, ABackEndThatDoesNotWaitForTheScriptIsConnectedToNothing) {
+TEST(FailedStart, HotplugErrorIsReportedEvenIfBackendConnects) {
   Story story;
   story.create().add_vif().back("2").front("4").back("4").hotplug("error", "no bridge").after(50);
   EXPECT_EQ(cause(story), "vif0 hotplug_error");
 }
 
-TEST(FailedStart, TheBlockScriptSucceedsWithoutADisk) {  // so it does if the file is missing
+// The block script behaves like this if the image file is missing.
+TEST(FailedStart, BlockScriptSucceedsWithoutDisk) {
   Story story;
   story.create().add_vbd().back("2", "vbd/5/51712").by("block[811]").after(0.1);
   story.write("/local/domain/0/backend/vbd/5/51712/hotplug-status", "connected");
@@ -66,7 +69,7 @@ TEST(FailedStart, TheBlockScriptSucceedsWithoutADisk) {  // so it does if the fi
   EXPECT_TRUE(has(text, "/srv/web1.img")) << text;
 }
 
-TEST(FailedStart, NoDriverTakesTheBackEnd) {
+TEST(FailedStart, BackendDriverMissing) {
   Story story;
   story.create()
       .add_vbd()
@@ -80,7 +83,7 @@ TEST(FailedStart, NoDriverTakesTheBackEnd) {
   EXPECT_TRUE(has(text, "xen-netback")) << text;
 }
 
-TEST(FailedStart, TheBackEndReportsAnError) {
+TEST(FailedStart, BackendReportsError) {
   Story story;
   story.create().add_vif().back("2").hotplug("connected").after(1).front("4").by("dom0 kernel");
   story.write("/local/domain/0/error/backend/vif/5/0/error",
@@ -91,13 +94,13 @@ TEST(FailedStart, TheBackEndReportsAnError) {
   EXPECT_TRUE(has(text, "mapping shared-frames")) << text;
 }
 
-TEST(FailedStart, TheGuestsDriverNeverAnswers) {
+TEST(FailedStart, FrontendDriverNeverResponds) {
   Story story;
   story.create().add_vbd().connect_vbd().add_vif().back("2").hotplug("connected").after(1000);
   EXPECT_EQ(cause(story), "vif0 frontend_timeout");
 }
 
-TEST(FailedStart, TheGuestCrashesWhileItConnects) {
+TEST(FailedStart, GuestCrashesWhileConnecting) {
   Story story;
   story.create().add_vbd().back("2", "vbd/5/51712").found_disk().add_vif().back("2");
   story.hotplug("connected").after(2).front("3", "vbd/51712").after(0.01);
@@ -107,20 +110,20 @@ TEST(FailedStart, TheGuestCrashesWhileItConnects) {
   EXPECT_TRUE(has(text, "crash")) << text;
 }
 
-TEST(FailedStart, AGuestThatCrashesForWantOfItsDiskDoesNotHideIt) {
+TEST(FailedStart, GuestCrashDoesNotMaskMissingDiskBackend) {
   Story story;
   story.create().add_vbd().add_vif().back("2").hotplug("connected").after(5).front("4").back("4");
   story.shut_down(Shutdown::kCrash, "crash").after(0.5).destroy();
   EXPECT_EQ(cause(story), "xvda backend_missing");
 }
 
-TEST(FailedStart, TheFrontEndIsInAStateThatNoDriverLeaves) {
+TEST(FailedStart, FrontendStuckInClosedState) {
   Story story;
   story.create().add_vif().back("2").hotplug("connected").after(1).front("6").after(400);
   EXPECT_EQ(cause(story), "vif0 frontend_stuck");
 }
 
-TEST(FailedStart, TheFrontEndsDirectoryBelongsToSomebodyElse) {
+TEST(FailedStart, FrontendDirectoryHasWrongOwner) {
   const std::string front = "/local/domain/5/device/vif/0";
   Story story;
   story.create().add_vif().back("2").hotplug("connected").by("xenstore-chmod[99]").after(0.1);
@@ -131,7 +134,7 @@ TEST(FailedStart, TheFrontEndsDirectoryBelongsToSomebodyElse) {
   EXPECT_TRUE(has(text, "xenstore-chmod[99]")) << text;
 }
 
-TEST(FailedStart, TheGuestMayNotReadTheBackEnd) {
+TEST(FailedStart, GuestCannotReadBackend) {
   Story story;
   story.create().add_vif();
   story.permit("/local/domain/0/backend/vif/5/0/state", {{0, protocol::Access::kNone, 0}});
@@ -139,14 +142,14 @@ TEST(FailedStart, TheGuestMayNotReadTheBackEnd) {
   EXPECT_EQ(cause(story), "vif0 permission_denied");
 }
 
-TEST(FailedStart, ABackEndOfAnEarlierLifeIsStillThere) {
+TEST(FailedStart, OrphanedBackendFromPreviousInstance) {
   Story story;
   story.create().add_vif().connect_vif().released().next_life();
   story.by(kXl).remove("/local/domain/5").create().add_vif().after(10).destroy();
   EXPECT_EQ(cause(story), "vif0 orphaned_nodes");
 }
 
-TEST(FailedStart, AFrontEndOfAnEarlierLifeIsStillThere) {
+TEST(FailedStart, OrphanedFrontendFromPreviousInstance) {
   Story story;
   story.create().add_vif().connect_vif().front("6").released();
   story.remove("/local/domain/0/backend").next_life();
@@ -158,7 +161,7 @@ TEST(FailedStart, AFrontEndOfAnEarlierLifeIsStillThere) {
   EXPECT_EQ(cause(story), "vif0 orphaned_nodes");
 }
 
-TEST(FailedStart, TheToolstackDiesBeforeItIntroducesTheVm) {
+TEST(FailedStart, ToolstackExitsBeforeIntroducingDomain) {
   Story story;
   story.by(kXl).write("/local/domain/5/name", "web1").after(60);
   std::string text;
@@ -166,7 +169,7 @@ TEST(FailedStart, TheToolstackDiesBeforeItIntroducesTheVm) {
   EXPECT_TRUE(has(text, kXl)) << text;
 }
 
-TEST(FailedStart, TheToolstackDiesBetweenTheTwoEnds) {
+TEST(FailedStart, ToolstackExitsBeforeWritingBackend) {
   Story story;
   story.create().by(kXl).write("/local/domain/5/device/vif/0/backend",
                                "/local/domain/0/backend/vif/5/0");
@@ -174,19 +177,19 @@ TEST(FailedStart, TheToolstackDiesBetweenTheTwoEnds) {
   EXPECT_EQ(cause(story), "vif0 toolstack_exited");
 }
 
-TEST(FailedStart, TheToolstackDiesBeforeItRunsTheScript) {
+TEST(FailedStart, ToolstackExitsBeforeRunningHotplugScript) {
   Story story;
   story.create().add_vif().back("2").after(600);
   EXPECT_EQ(cause(story), "vif0 toolstack_exited");
 }
 
-TEST(FailedStart, TheToolstackGivesUpBeforeThereAreDevices) {
+TEST(FailedStart, ToolstackAbortsBeforeAddingDevices) {
   Story story;
   story.by(kXl).write("/local/domain/5/name", "web1").after(0.5).remove("/local/domain/5").after(9);
   EXPECT_EQ(cause(story), "VM toolstack_aborted");
 }
 
-TEST(FailedStart, ADriverLetsGoOfAVmThatRunsOn) {
+TEST(FailedStart, DriverDisconnectsWhileVmIsRunning) {
   Story story;
   story.create().add_vif().connect_vif().after(500).front("6").back("6").after(500);
   std::string text;
@@ -194,7 +197,7 @@ TEST(FailedStart, ADriverLetsGoOfAVmThatRunsOn) {
   EXPECT_TRUE(has(text, "dom5")) << text;
 }
 
-TEST(FailedStart, TheEarliestStageCountsHoweverManyDevicesFail) {
+TEST(FailedStart, EarliestStageIsReportedWhenSeveralDevicesFail) {
   Story story;
   story.create().add_vbd().add_vif().add_vif(1).back("2", "vbd/5/51712").found_disk();
   story.back("2").hotplug("error", "no bridge").back("2", "vif/5/1").after(400);

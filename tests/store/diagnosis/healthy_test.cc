@@ -1,4 +1,4 @@
-// Starts in which nothing is wrong, however odd they look: no cause is named.
+// Tests VM starts that succeed, including unusual ones. The diagnosis must not report a failure.
 #include <gtest/gtest.h>
 
 #include "tests/store/diagnosis/story.hh"
@@ -6,7 +6,8 @@
 namespace vxs::diagnosis {
 namespace {
 
-/// "vif0 connected, xvda not needed", and the cause if there is one.
+/// Returns each device's outcome, such as "vif0 connected, xvda not needed", followed by the cause
+/// of failure if there is one.
 std::string outcome(Story& story) {
   const Diagnosis diagnosis = story.diagnose();
   std::string text;
@@ -25,7 +26,7 @@ TEST(HealthyStart, DiskAndNetworkConnect) {
   EXPECT_EQ(outcome(story), "xvda connected, vif0 connected");
 }
 
-TEST(HealthyStart, AGuestThatShutsDownClosesItsDevices) {
+TEST(HealthyStart, GuestClosesDevicesOnShutdown) {
   Story story;
   story.create().add_vif().connect_vif().after(100);
   story.front("5").back("5").front("6").back("6").after(1);
@@ -33,34 +34,35 @@ TEST(HealthyStart, AGuestThatShutsDownClosesItsDevices) {
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, AGuestThatCrashesAfterwardsHadStarted) {
+TEST(HealthyStart, LaterCrashIsNotStartFailure) {
   Story story;
   story.create().add_vif().connect_vif().after(36).shut_down(Shutdown::kCrash, "crash");
   story.after(1).destroy();
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, ADriverThatClosesBeforeItBegins) {  // Windows' do
+// The Windows PV drivers behave like this.
+TEST(HealthyStart, DriverClosesBeforeConnecting) {
   Story story;
   story.create().add_vif().back("2").hotplug("connected").after(20);
   story.front("5").back("5").front("6").back("6").front("1").back("2").front("4").back("4");
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, ADeviceThatWasTakenAwayIsNoFailure) {
+TEST(HealthyStart, UnpluggedDeviceIsNotFailure) {
   Story story;
   story.create().add_vif().connect_vif().after(50).take_away("vif/0", "vif/5/0").after(100);
   EXPECT_EQ(outcome(story), "vif0 removed");
 }
 
-TEST(HealthyStart, ADeviceThatWasPluggedAgainCountsAnew) {
+TEST(HealthyStart, RepluggedDeviceIsEvaluatedAgain) {
   Story story;
   story.create().add_vif().back("2").hotplug("error", "no bridge");
   story.take_away("vif/0", "vif/5/0").after(30).add_vif().connect_vif();
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, HvmGuestsLeaveTheCdToTheEmulationAndNeedNoKeyboard) {
+TEST(HealthyStart, HvmCdromAndKeyboardAreOptional) {
   Story story;
   story.create().write("/libxl/5/type", "hvm").add_vbd().connect_vbd();
   story.add_device("vbd", 51728, "qdisk")
@@ -70,14 +72,14 @@ TEST(HealthyStart, HvmGuestsLeaveTheCdToTheEmulationAndNeedNoKeyboard) {
   EXPECT_EQ(outcome(story), "xvda connected, xvdb not needed, vkbd0 not needed");
 }
 
-TEST(HealthyStart, TheFirstConsoleHasNoHandshake) {
+TEST(HealthyStart, PrimaryConsoleHasNoHandshake) {
   Story story;
   story.create().write("/local/domain/0/backend/console/5/0/frontend", "/local/domain/5/console");
   story.write("/local/domain/0/backend/console/5/0/state", "1").add_vif().connect_vif();
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, AnErrorThatDidNotMatter) {
+TEST(HealthyStart, ErrorIsIgnoredIfDeviceConnects) {
   Story story;
   story.create().add_vif().back("2").by("dom5", 5);
   story.write("/local/domain/5/error/device/vif/0/error", "2 reading feature-x");
@@ -85,7 +87,7 @@ TEST(HealthyStart, AnErrorThatDidNotMatter) {
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, LeftOversThatTheToolstackReplaced) {
+TEST(HealthyStart, OrphanedNodesReplacedByToolstackAreIgnored) {
   Story story;
   story.create().add_vif().connect_vif().released().next_life();
   story.by(kXl).remove("/local/domain/5").remove("/local/domain/0/backend/vif/5/0");
@@ -93,14 +95,14 @@ TEST(HealthyStart, LeftOversThatTheToolstackReplaced) {
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, AGuestsOwnDirectoriesAreNoDevices) {
+TEST(HealthyStart, GuestCreatedDirectoriesAreNotDevices) {
   Story story;
   story.create().add_vif().connect_vif().by("dom5", 5);
   story.write("/local/domain/5/device/nonsense/1/state", "1").after(1000);
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, AnotherGuestMayNotSpeakForABackEnd) {
+TEST(HealthyStart, OtherGuestCannotImpersonateBackend) {
   Story story(3);
   const std::string front = "/local/domain/3/device/vkbd/0";
   const std::string back = "/local/domain/0/backend/vkbd/3/0";
@@ -111,11 +113,13 @@ TEST(HealthyStart, AnotherGuestMayNotSpeakForABackEnd) {
   story.by("dom5", 5).write("/local/domain/5/error/" + forged + "/error", "22 no such device");
   EXPECT_EQ(story.after(1000).diagnose().devices.at(0).steps.size(), 1U);
   story.by("dom5", 5).write("/local/domain/5/" + forged + "/frontend", front);
-  EXPECT_EQ(story.after(1000).diagnose().devices.at(0).steps.size(), 1U) << "nor serve it";
+  EXPECT_EQ(story.after(1000).diagnose().devices.at(0).steps.size(), 1U)
+      << "another guest must not be accepted as the backend";
   EXPECT_EQ(outcome(story), "vkbd0 not needed");
 }
 
-TEST(HealthyStart, ThePathOfAFrontEndMayBeCut) {  // as folded commits show it
+// Squashed commits truncate long values.
+TEST(HealthyStart, FrontendPathMayBeTruncated) {
   Story story;
   const std::string front = "/local/domain/5/device/vbd/51712";
   const std::string back = "/local/domain/0/backend/qdisk/5/51712";
@@ -127,7 +131,7 @@ TEST(HealthyStart, ThePathOfAFrontEndMayBeCut) {  // as folded commits show it
   EXPECT_EQ(outcome(story), "xvda connected");
 }
 
-TEST(HealthyStart, AHostWithoutXenTellsOfNoIntroduction) {
+TEST(HealthyStart, IntroductionIsNotRequiredWithoutXen) {
   Story story;
   story.life.has_records = false;
   story.write("/local/domain/5/name", "web1").add_vif().back("2").hotplug("connected");
@@ -135,7 +139,7 @@ TEST(HealthyStart, AHostWithoutXenTellsOfNoIntroduction) {
   EXPECT_EQ(outcome(story), "vif0 connected");
 }
 
-TEST(HealthyStart, AVmWithoutDevices) {
+TEST(HealthyStart, VmWithoutDevices) {
   Story story;
   story.create().after(1000);
   EXPECT_EQ(outcome(story), "");

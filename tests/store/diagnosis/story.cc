@@ -65,7 +65,7 @@ Story& Story::permit(const std::string& path, std::vector<protocol::PermEntry> p
   node.permissions = std::move(permissions);
   NodeChange change = node;
   change.mark = now();
-  // Toolstacks do it in the transaction that makes the node.
+  // Toolstacks set the permissions in the same transaction that creates the node.
   change.is_new = node.is_new && node.mark.seq == seq_;
   life.changes.push_back(std::move(change));
   return *this;

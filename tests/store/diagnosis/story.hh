@@ -1,4 +1,5 @@
-// A VM's life told step by step, with the nodes that Xen's toolstack and drivers write.
+// Builds the history of a domain instance step by step, as input for diagnose(). Each step writes
+// the nodes that Xen's toolstack, drivers or hotplug scripts would write.
 #pragma once
 
 #include <map>
@@ -15,33 +16,35 @@ class Story {
  public:
   explicit Story(DomId domid = 5);
 
-  /// Lets time pass.
+  /// Advances the clock.
   Story& after(double seconds);
-  /// The next change is made by this one. Changes between two calls are one transaction.
+  /// Sets the author of the following changes. All changes between two calls to by() or after()
+  /// belong to one transaction.
   Story& by(std::string_view name, DomId domid = 0);
   Story& write(const std::string& path, std::string_view value);
-  Story& remove(const std::string& path);  ///< with all below it
+  Story& remove(const std::string& path);  ///< also removes the subtree
   Story& permit(const std::string& path, std::vector<protocol::PermEntry> permissions);
 
-  // What libxl does.
-  Story& create();     ///< the VM's home, console and introduction
-  Story& introduce();  ///< the last of these
+  // Actions of libxl.
+  Story& create();     ///< writes the domain path and console, then calls introduce()
+  Story& introduce();  ///< introduces the domain
   Story& add_vif(int id = 0);
   Story& add_vbd(int id = 51712);
   Story& add_device(const std::string& kind, int id, const std::string& back_class);
-  Story& take_away(const std::string& front, const std::string& back);  ///< one device
-  Story& destroy();                                                     ///< all of them, and the VM
-  // What drivers and scripts do.
+  /// Closes and removes one device.
+  Story& take_away(const std::string& frontend, const std::string& backend);
+  Story& destroy();  ///< removes all devices and releases the domain
+  // Actions of drivers and hotplug scripts.
   Story& back(std::string_view state, const std::string& device = "vif/5/0");
   Story& front(std::string_view state, const std::string& device = "vif/0");
   Story& hotplug(std::string_view status, std::string_view error = "");
   Story& found_disk();
-  Story& connect_vif();  ///< from an added one to Connected
+  Story& connect_vif();  ///< takes a newly added vif to the Connected state
   Story& connect_vbd();
   Story& shut_down(Shutdown how, std::string_view reason);
   Story& released();
 
-  /// What is there now stays, and another life begins.
+  /// Starts a new instance with the same domid. Existing nodes remain as orphaned nodes.
   Story& next_life();
   [[nodiscard]] Diagnosis diagnose();
 

@@ -36,7 +36,8 @@ void create(World& world, const std::string& path, std::string_view value, Seq s
   ASSERT_TRUE(world.tree.apply(change, seq)) << path;
 }
 
-// Some of everything: wide, deep, long values, special nodes, removed and re-created children.
+// Builds a tree with a wide directory, a deep path, long and binary values, a modified special
+// node, and a child that was removed and re-created.
 void fill(World& world) {
   Seq seq = 1;
   for (int i = 0; i < 700; ++i) create(world, "/wide-" + std::to_string(i), "v", ++seq);
@@ -58,7 +59,7 @@ void fill(World& world) {
   ASSERT_TRUE(world.tree.apply(change, ++seq));
 }
 
-TEST(Checkpoint, LoadsBackTheSameStateHash) {
+TEST(Checkpoint, RoundTripPreservesStateHash) {
   FaultEnv env;
   World world;
   fill(world);
@@ -89,7 +90,7 @@ SystemState random_system(std::uint64_t seed, int changes) {
   return system;
 }
 
-TEST(Checkpoint, LoadsBackTheStateBesideTheTree) {
+TEST(Checkpoint, RoundTripPreservesSystemState) {
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {
     FaultEnv env;
     const World world;
@@ -102,7 +103,7 @@ TEST(Checkpoint, LoadsBackTheStateBesideTheTree) {
   }
 }
 
-TEST(Checkpoint, AFileWithoutTheSectionsIsAnEmptyState) {
+TEST(Checkpoint, MissingSectionsLoadAsEmptySystemState) {
   FaultEnv env;
   World world;
   ASSERT_TRUE(write_checkpoint(env, kDirectory, meta_of(77), world.tree).has_value());
@@ -112,7 +113,7 @@ TEST(Checkpoint, AFileWithoutTheSectionsIsAnEmptyState) {
   EXPECT_EQ(back, SystemState{});
 }
 
-TEST(Checkpoint, LoadsBackWhatRingsHadOnTheirWay) {
+TEST(Checkpoint, RoundTripPreservesInFlightRingData) {
   for (const std::size_t size :
        {std::size_t{0}, std::size_t{1}, kBlockPayloadBytes + 5, kMaxRingsBytes}) {
     FaultEnv env;
@@ -129,7 +130,7 @@ TEST(Checkpoint, LoadsBackWhatRingsHadOnTheirWay) {
   }
 }
 
-TEST(Checkpoint, DamageInTheStateBesideTheTreeLeavesBothAsTheyWere) {
+TEST(Checkpoint, FailedLoadLeavesSystemStateUnchanged) {
   FaultEnv env;
   World world;
   const SystemState system = random_system(3, 60);
@@ -146,21 +147,21 @@ TEST(Checkpoint, DamageInTheStateBesideTheTreeLeavesBothAsTheyWere) {
   }
 }
 
-TEST(Checkpoint, APreparedOneIsNoneUntilItIsPublishedAndNothingWhenDropped) {
+TEST(Checkpoint, PreparedCheckpointIsInvisibleUntilPublished) {
   FaultEnv env;
   const World world;
   ASSERT_TRUE(write_checkpoint(env, kDirectory, meta_of(5), world.tree).has_value());
   ASSERT_TRUE(prepare_checkpoint(env, kDirectory, meta_of(77), world.tree, {}).has_value());
   EXPECT_FALSE(env.exists(kPath));
   drop_checkpoint(env, kDirectory, 77);
-  EXPECT_EQ(env.names().size(), 1U) << "only the checkpoint before";
+  EXPECT_EQ(env.names().size(), 1U) << "only the previous checkpoint should remain";
   ASSERT_TRUE(prepare_checkpoint(env, kDirectory, meta_of(77), world.tree, {}).has_value());
   ASSERT_TRUE(publish_checkpoint(env, kDirectory, 77).has_value());
   EXPECT_TRUE(env.exists(kPath));
   EXPECT_EQ(env.names().size(), 2U);
 }
 
-TEST(Checkpoint, AnEmptyTreeIsACheckpointToo) {
+TEST(Checkpoint, EmptyTreeRoundTrips) {
   FaultEnv env;
   World world;
   ASSERT_TRUE(write_checkpoint(env, kDirectory, meta_of(77), world.tree).has_value());
@@ -169,7 +170,7 @@ TEST(Checkpoint, AnEmptyTreeIsACheckpointToo) {
   EXPECT_EQ(loaded.tree.state_hash(), world.tree.state_hash());
 }
 
-TEST(Checkpoint, KeepsTheOneBeforeAndRemovesOlderOnes) {
+TEST(Checkpoint, KeepsOnlyTwoNewestCheckpoints) {
   FaultEnv env;
   const World world;
   for (const Seq seq : {3U, 9U, 12U, 40U}) {
@@ -180,7 +181,7 @@ TEST(Checkpoint, KeepsTheOneBeforeAndRemovesOlderOnes) {
                                       std::string(kDirectory) + "/" + checkpoint_name(40)}));
 }
 
-TEST(Checkpoint, EveryDamagedOrMissingByteIsNoticedAndTheTreeStaysAsItWas) {
+TEST(Checkpoint, DetectsCorruptionAndTruncationWithoutModifyingTree) {
   FaultEnv env;
   World world;
   for (Seq i = 0; i < 20; ++i) create(world, "/n" + std::to_string(i), "value", i + 1);
@@ -204,8 +205,8 @@ TEST(Checkpoint, EveryDamagedOrMissingByteIsNoticedAndTheTreeStaysAsItWas) {
   EXPECT_EQ(loaded.tree.state_hash(), before);
 }
 
-// Contents that no writer writes, under right checksums: a fuzzer's way in.
-TEST(Checkpoint, RightChecksumsDoNotMakeNonsenseATree) {
+// A fuzzer can produce invalid contents with valid checksums, although the writer never does.
+TEST(Checkpoint, RejectsInvalidNodesWithValidChecksums) {
   const auto build = [](std::string_view nodes) {
     std::string file = encode_checkpoint_header(meta_of(77));
     const auto seed = checkpoint_seed(file);
@@ -221,7 +222,8 @@ TEST(Checkpoint, RightChecksumsDoNotMakeNonsenseATree) {
     return file + end;
   };
   using namespace std::string_view_literals;
-  const auto root = "\0\0\0\0\1\0\0\0\5"sv;  // up, name, value, new list {0,n,0}, generation
+  // The fields are: levels up, name, value, a new permission list {0,n,0}, generation.
+  const auto root = "\0\0\0\0\1\0\0\0\5"sv;
   FaultEnv env;
   World loaded;
   const auto load = [&](const std::string& file) {
@@ -229,17 +231,17 @@ TEST(Checkpoint, RightChecksumsDoNotMakeNonsenseATree) {
     return load_checkpoint(env, kPath, loaded.perms, loaded.tree).has_value();
   };
   EXPECT_TRUE(load(build(root)));
-  EXPECT_FALSE(load(build("\0\0\0\5"sv))) << "a list that was never defined";
-  EXPECT_FALSE(load(build("\1\0\0\0\1\0\0\0\5"sv))) << "up from the root";
+  EXPECT_FALSE(load(build("\0\0\0\5"sv))) << "reference to an undefined permission list";
+  EXPECT_FALSE(load(build("\1\0\0\0\1\0\0\0\5"sv))) << "moves above the root";
   EXPECT_FALSE(load(build("\0\1x\0\0\1\0\0\0\5"sv))) << "the first node is not the root";
-  EXPECT_FALSE(load(build("\0\0\0\0\0\5"sv))) << "an empty list";
-  EXPECT_FALSE(load(build("\0\0\x7f"sv))) << "a value longer than the block";
-  EXPECT_FALSE(load(build(""sv))) << "the counts at the end do not fit";
+  EXPECT_FALSE(load(build("\0\0\0\0\0\5"sv))) << "empty permission list";
+  EXPECT_FALSE(load(build("\0\0\x7f"sv))) << "value is longer than the block";
+  EXPECT_FALSE(load(build(""sv))) << "counts in the end block do not match";
   const std::string twins = std::string(root) + std::string("\0\1a\0\1\5\1\1a\0\1\5", 12);
-  EXPECT_FALSE(load(build(twins))) << "two children of one name";
+  EXPECT_FALSE(load(build(twins))) << "two children with the same name";
 }
 
-TEST(Checkpoint, OtherVersionsAreRefused) {
+TEST(Checkpoint, RejectsOtherFormatVersions) {
   FaultEnv env;
   World world;
   ASSERT_TRUE(write_checkpoint(env, kDirectory, meta_of(77), world.tree).has_value());
@@ -256,14 +258,14 @@ TEST(Checkpoint, OtherVersionsAreRefused) {
   }
 }
 
-TEST(Checkpoint, AnUnknownSectionIsSkippedOnlyIfItSaysSo) {
+TEST(Checkpoint, SkipsUnknownSectionOnlyIfMarkedSkippable) {
   FaultEnv env;
   World world;
   ASSERT_TRUE(write_checkpoint(env, kDirectory, meta_of(77), world.tree).has_value());
   const std::string good = env.contents(kPath);
   const auto seed = checkpoint_seed(good);
   for (const bool skip : {true, false}) {
-    // The special nodes' block becomes section 99.
+    // Change the section type of the special nodes' block to the unknown value 99.
     std::string file = good;
     char* block = file.data() + kCheckpointHeaderBytes;
     const auto size = load_le<std::uint32_t>(block + 4);
@@ -274,13 +276,14 @@ TEST(Checkpoint, AnUnknownSectionIsSkippedOnlyIfItSaysSo) {
     World loaded;
     const auto meta = load_checkpoint(env, kPath, loaded.perms, loaded.tree);
     ASSERT_FALSE(meta.has_value());
-    // Skipped, it takes the lists it defined with it, and the count at the end tells.
+    // Skipping the block also skips the permission lists that it defines, so the counts in the end
+    // block no longer match.
     EXPECT_EQ(meta.error().kind,
               skip ? JournalError::Kind::kDamaged : JournalError::Kind::kUnsupportedVersion);
   }
 }
 
-TEST(Checkpoint, AFailureAtAnyStepLeavesTheOldCheckpointAndNoRubbish) {
+TEST(Checkpoint, FailedWriteKeepsOldCheckpointAndRemovesTemporaryFile) {
   World world;
   fill(world);
   for (const int code : {ENOSPC, EIO}) {
@@ -307,7 +310,7 @@ TEST(Checkpoint, AFailureAtAnyStepLeavesTheOldCheckpointAndNoRubbish) {
   }
 }
 
-TEST(Checkpoint, SurvivesAPowerCutOnceWritten) {
+TEST(Checkpoint, SurvivesPowerCutOnceWritten) {
   World world;
   fill(world);
   for (std::uint64_t seed = 0; seed < 20; ++seed) {
@@ -320,8 +323,9 @@ TEST(Checkpoint, SurvivesAPowerCutOnceWritten) {
   }
 }
 
-// The blocks' seed was the CRC of a header that ends in its own CRC: the same for every file.
-TEST(Checkpoint, Bug_BlocksOfAnotherCheckpointAreRefused) {
+// Regression test: the block checksums were seeded with the CRC of the header including the
+// header's own CRC, which is the same value for every file.
+TEST(Checkpoint, Bug_RejectsBlocksFromAnotherCheckpoint) {
   FaultEnv env;
   World world;
   fill(world);

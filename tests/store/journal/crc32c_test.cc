@@ -8,20 +8,20 @@
 namespace vxs::store {
 namespace {
 
-TEST(Crc32c, GivesTheCheckValuesOfRfc3720) {
+TEST(Crc32c, MatchesRfc3720TestVectors) {
   EXPECT_EQ(crc32c(0, "123456789"), 0xE3069283U);
   EXPECT_EQ(crc32c(0, std::string(32, '\0')), 0x8A9136AAU);
   EXPECT_EQ(crc32c(0, std::string(32, '\xff')), 0x62A8AB43U);
   EXPECT_EQ(crc32c(0, ""), 0U);
 }
 
-TEST(Crc32c, TheIeeePolynomialGivesTheValuesOfZlib) {
+TEST(Crc32c, IeeePolynomialMatchesZlib) {
   EXPECT_EQ(crc32_ieee("123456789"), 0xCBF43926U);
   EXPECT_EQ(crc32_ieee("The quick brown fox jumps over the lazy dog"), 0x414FA339U);
   EXPECT_EQ(crc32_ieee(""), 0U);
 }
 
-TEST(Crc32c, TheInstructionAndTheTableAgreeAndContinue) {
+TEST(Crc32c, HardwareAndPortableVersionsAgreeAndAreIncremental) {
   std::mt19937_64 random(7);
   for (int round = 0; round < 300; ++round) {
     std::string data(random() % 300, '\0');

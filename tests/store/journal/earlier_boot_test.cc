@@ -1,5 +1,5 @@
-// Policy process off tmpfs: segments of an earlier boot, of which a reboot may have taken
-// something, below those of this boot, of which it took nothing.
+// Tests `process` durability on a disk when segments from an earlier boot precede segments from the
+// current boot. A reboot may have lost data from the former, but not from the latter.
 #include <gtest/gtest.h>
 
 #include "tests/store/journal/recovery_fixture.hh"
@@ -9,7 +9,7 @@ namespace {
 
 class EarlierBoot : public RecoveryTest {
  protected:
-  // Some segments of one boot, then 10 records of the next.
+  // Writes several segments in one boot, then 10 records in the next boot.
   void two_boots(Workload& w) {
     fill(w, 300);
     earlier_ = segments();
@@ -22,28 +22,29 @@ class EarlierBoot : public RecoveryTest {
     kill(w);
   }
 
-  // They were read when this boot began: what is missing now was there.
+  // Expects recovery to report damage. The earlier segments were intact when this boot read them,
+  // so the reboot cannot explain missing data.
   void expect_damage(Workload& w) {
     const auto before = segments();
     ASSERT_FALSE(w.open());
     EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
-    EXPECT_EQ(segments(), before) << "what this boot acknowledged is in them";
+    EXPECT_EQ(segments(), before) << "segments with records acknowledged in this boot must be kept";
     w.options.boot_id = "a third";
     ASSERT_TRUE(w.open()) << w.error.message;
-    EXPECT_LT(w.journal->last_seq(), 300U) << "nothing of it was promised beyond its boot";
+    EXPECT_LT(w.journal->last_seq(), 300U) << "records need not survive a reboot";
   }
 
   std::vector<std::string> earlier_;
 };
 
-TEST_F(EarlierBoot, Bug_ADamagedRecordBelowThisBootsIsDamage) {
+TEST_F(EarlierBoot, Bug_CorruptRecordBeforeCurrentBootIsDamage) {
   Workload w(env, small_options(Durability::kProcess), 3);
   ASSERT_NO_FATAL_FAILURE(two_boots(w));
   env.damage(earlier_[1], kSegmentHeaderBytes + 100);
   expect_damage(w);
 }
 
-TEST_F(EarlierBoot, Bug_ADamagedHeaderBelowThisBootsIsDamage) {
+TEST_F(EarlierBoot, Bug_CorruptHeaderBeforeCurrentBootIsDamage) {
   Workload w(env, small_options(Durability::kProcess), 4);
   ASSERT_NO_FATAL_FAILURE(two_boots(w));
   env.damage(earlier_[1], 9);
@@ -51,7 +52,7 @@ TEST_F(EarlierBoot, Bug_ADamagedHeaderBelowThisBootsIsDamage) {
   expect_damage(w);
 }
 
-TEST_F(EarlierBoot, Bug_AMissingSegmentBelowThisBootsIsDamage) {
+TEST_F(EarlierBoot, Bug_MissingSegmentBeforeCurrentBootIsDamage) {
   Workload w(env, small_options(Durability::kProcess), 5);
   ASSERT_NO_FATAL_FAILURE(two_boots(w));
   ASSERT_TRUE(env.remove_file(earlier_[1]));

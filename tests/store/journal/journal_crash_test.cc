@@ -1,7 +1,8 @@
-// Random histories of appends, flushes, checkpoints, faults and crashes. After each crash
-// everything promised must be there, with the same state hash, and nothing half applied.
+// Runs random sequences of appends, flushes, checkpoints, faults and crashes. After each crash,
+// every acknowledged record must be recovered, the state hash must match, and no record may be
+// partially applied.
 //
-// VXS_CRASH_ROUNDS=n runs n histories per policy (default 60).
+// VXS_CRASH_ROUNDS sets the number of sequences per durability mode (default 60).
 #include <gtest/gtest.h>
 
 #include <cerrno>
@@ -28,7 +29,7 @@ std::uint64_t rounds() {
 
 class JournalCrashes : public ::testing::TestWithParam<Mode> {
  protected:
-  // One life of the daemon. Returns with the journal alive, at a random moment.
+  // Simulates one run of the daemon with a random number of steps. Leaves the journal open.
   static void live(FaultEnv& env, Workload& w, bool faults) {
     const int steps = static_cast<int>(w.random() % 200);
     if (faults && w.random() % 2 == 0) {
@@ -55,7 +56,7 @@ class JournalCrashes : public ::testing::TestWithParam<Mode> {
     w.promised = std::max(w.promised, w.journal->safe_seq());
   }
 
-  // A tail from the checkpoint on sees what recovery replayed.
+  // Checks that a tail starting after the checkpoint returns the records that recovery replayed.
   static void expect_tail_agrees(FaultEnv& env, Workload& w) {
     PermTable perms;
     const Seq from = w.report.checkpoint_seq + 1;
@@ -73,15 +74,15 @@ class JournalCrashes : public ::testing::TestWithParam<Mode> {
 INSTANTIATE_TEST_SUITE_P(
     Policies, JournalCrashes,
     ::testing::Values(Mode{"ProcessMappedKill", Durability::kProcess, true, false},
-                      Mode{"ProcessWrittenKill", Durability::kProcess, false, false},
-                      Mode{"ProcessWrittenPowerCut", Durability::kProcess, false, true},
+                      Mode{"ProcessFileKill", Durability::kProcess, false, false},
+                      Mode{"ProcessFilePowerCut", Durability::kProcess, false, true},
                       Mode{"DiskKill", Durability::kDisk, false, false},
                       Mode{"DiskPowerCut", Durability::kDisk, false, true},
                       Mode{"MemoryKill", Durability::kMemory, true, false},
                       Mode{"QuorumKill", Durability::kQuorum, true, false}),
     [](const auto& info) { return info.param.name; });
 
-TEST_P(JournalCrashes, WhatWasPromisedIsThereAfterEveryCrash) {
+TEST_P(JournalCrashes, AcknowledgedRecordsSurviveEveryCrash) {
   const Mode& mode = GetParam();
   for (std::uint64_t seed = 1; seed <= rounds(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
@@ -91,9 +92,9 @@ TEST_P(JournalCrashes, WhatWasPromisedIsThereAfterEveryCrash) {
     ASSERT_TRUE(w.open());
     int boots = 0;
     for (int life = 0; life < 6; ++life) {
-      SCOPED_TRACE("life " + std::to_string(life));
+      SCOPED_TRACE("run " + std::to_string(life));
       live(env, w, seed % 2 == 0);
-      // With the power goes what is known of lost records (docs/journal.md).
+      // A power cut also erases the information about which records were lost (docs/journal.md).
       const Seq last = w.journal->failing() ? w.trees.rbegin()->first : w.journal->last_seq();
       env.freeze();
       w.drop();
@@ -113,7 +114,8 @@ TEST_P(JournalCrashes, WhatWasPromisedIsThereAfterEveryCrash) {
         ASSERT_GE(recovered, w.promised);
       }
       ASSERT_LE(recovered, std::max(last, w.promised));
-      ASSERT_EQ(w.world->tree.state_hash(), w.hash_at(recovered)) << "Seq " << recovered;
+      ASSERT_EQ(w.world->tree.state_hash(), w.hash_at(recovered))
+          << "sequence number " << recovered;
       EXPECT_TRUE(w.system_is_as_recorded());
       ASSERT_EQ(w.report.last_seq, recovered);
       if (promise_holds) expect_tail_agrees(env, w);

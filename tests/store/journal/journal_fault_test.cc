@@ -1,5 +1,5 @@
-// ENOSPC, EIO and EROFS at every system call in turn: nothing acknowledged is lost, reads
-// go on, and writing resumes once the disk does.
+// Injects ENOSPC, EIO and EROFS into each system call in turn. No acknowledged record may be lost,
+// the tree must stay readable, and writing must resume when the disk recovers.
 #include <gtest/gtest.h>
 
 #include <cerrno>
@@ -21,7 +21,8 @@ struct Mode {
 
 class JournalFaults : public ::testing::TestWithParam<Mode> {
  protected:
-  // Drives a journal, in small batches, until `records` were appended or it gave up for a while.
+  // Attempts to append `records` records in small batches, and probes the journal after each
+  // failure.
   static void drive(Workload& w, int records) {
     for (int i = 0; i < records; ++i) {
       if (w.journal->wants_preparation()) w.journal->prepare();
@@ -34,7 +35,7 @@ class JournalFaults : public ::testing::TestWithParam<Mode> {
     }
     (void)w.wait_safe();
   }
-  // The journal works again, at once.
+  // Checks that the journal accepts records again without delay.
   static void expect_resumed(Workload& w) {
     (void)w.flush();
     for (int i = 0; w.journal->failing() && i < 20; ++i) (void)w.journal->probe();
@@ -57,7 +58,7 @@ class JournalFaults : public ::testing::TestWithParam<Mode> {
 };
 
 const Mode kProcessMapped{"ProcessMapped", Durability::kProcess, true};
-const Mode kProcessWritten{"ProcessWritten", Durability::kProcess, false};
+const Mode kProcessWritten{"ProcessFile", Durability::kProcess, false};
 const Mode kDisk{"Disk", Durability::kDisk, false};
 
 std::string name_of(const ::testing::TestParamInfo<Mode>& info) { return info.param.name; }
@@ -65,19 +66,19 @@ std::string name_of(const ::testing::TestParamInfo<Mode>& info) { return info.pa
 INSTANTIATE_TEST_SUITE_P(Policies, JournalFaults,
                          ::testing::Values(kProcessMapped, kProcessWritten, kDisk), name_of);
 
-// Those that can lose records: mapped memory is safe at once.
+// The modes that can lose appended records. A record in a mapped journal is durable immediately.
 class LosingJournals : public JournalFaults {};
 INSTANTIATE_TEST_SUITE_P(Policies, LosingJournals, ::testing::Values(kProcessWritten, kDisk),
                          name_of);
 
-// Instrumented builds look at what a failure leads to, the plain one at each.
+// Sanitiser builds test only a sample of the failure points. Other builds test all of them.
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
 constexpr std::uint64_t kEvery = 3;
 #else
 constexpr std::uint64_t kEvery = 1;
 #endif
 
-TEST_P(JournalFaults, OneFailureAtEveryCallLosesNothingThatWasPromised) {
+TEST_P(JournalFaults, SingleFailureAtAnyCallLosesNoAcknowledgedRecord) {
   for (const int code : {ENOSPC, EIO, EROFS}) {
     for (std::uint64_t nth = 1; nth < 400; nth += kEvery) {
       FaultEnv env(nth);
@@ -95,7 +96,7 @@ TEST_P(JournalFaults, OneFailureAtEveryCallLosesNothingThatWasPromised) {
   }
 }
 
-TEST_P(JournalFaults, ADiskThatStaysSickIsAnErrorAndHeals) {
+TEST_P(JournalFaults, PersistentFailureRejectsAppendsUntilDiskRecovers) {
   for (const int code : {ENOSPC, EIO, EROFS}) {
     for (std::uint64_t nth = 1; nth < 120; nth += 3) {
       FaultEnv env(nth);
@@ -110,7 +111,7 @@ TEST_P(JournalFaults, ADiskThatStaysSickIsAnErrorAndHeals) {
         ASSERT_FALSE(refused);
         EXPECT_EQ(refused.error().code, code);
         EXPECT_EQ(w.journal->last_seq(), w.journal->safe_seq());
-        // The tree in memory is the safe one: reads go on from there.
+        // The in-memory tree matches the last durable record, so it can still serve reads.
         EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(w.journal->safe_seq()));
       }
       env.clear_faults();
@@ -123,7 +124,7 @@ TEST_P(JournalFaults, ADiskThatStaysSickIsAnErrorAndHeals) {
   }
 }
 
-TEST_P(JournalFaults, AFullDiskIsAnErrorAndSpaceReturningIsNoticedByTheNextProbe) {
+TEST_P(JournalFaults, FullDiskRejectsAppendsUntilProbeFindsSpace) {
   FaultEnv env;
   env.set_memory_file_system(GetParam().memory_file_system);
   Workload w(env, small_options(GetParam().durability), 3);
@@ -144,10 +145,9 @@ TEST_P(JournalFaults, AFullDiskIsAnErrorAndSpaceReturningIsNoticedByTheNextProbe
   expect_recovered(env, w, "full disk");
 }
 
-// What was answered with an error must not come back, not even after a crash.
-// The next segment's opening reached the disk although its write failed, and the file cannot be
-// removed: it says that what follows in the segment before it is abandoned.
-TEST_P(JournalFaults, AnOpeningThatLandedAlthoughItsWriteFailedHidesNoLaterRecord) {
+// The opening header of the next segment reaches the disk although the write reports an error, and
+// the file cannot be removed. That header marks later records in the previous segment as abandoned.
+TEST_P(JournalFaults, OpeningStoredByFailedWriteDoesNotHideLaterRecords) {
   for (std::uint64_t nth = 1; nth < 40; ++nth) {
     FaultEnv env(nth);
     env.set_memory_file_system(GetParam().memory_file_system);
@@ -156,7 +156,7 @@ TEST_P(JournalFaults, AnOpeningThatLandedAlthoughItsWriteFailedHidesNoLaterRecor
     drive(w, 30);
     env.fail(kWrite, nth, EIO, false, true);
     env.fail(kRemove, 1, EIO, true);
-    // Large ones that need a segment of their own, and small ones that the one before still holds.
+    // Mix large records that need a new segment with small ones that still fit in the previous one.
     for (int i = 0; i < 12; ++i) {
       (void)w.commit(1, i % 3 == 0 ? 16000 : 20);
       (void)w.wait_safe();
@@ -168,15 +168,15 @@ TEST_P(JournalFaults, AnOpeningThatLandedAlthoughItsWriteFailedHidesNoLaterRecor
   }
 }
 
-// What append() waits for is room, while what was queued before it fails to be written: it must
-// hear of that, and not go on above a hole.
-TEST_P(JournalFaults, ARecordThatWaitsForRoomIsNotTakenWhenTheQueueBeforeItFailed) {
+// append() waits for space while writing the records queued before it fails. It must detect the
+// failure and not append after a gap.
+TEST_P(JournalFaults, BlockedAppendIsRejectedIfQueuedRecordsFail) {
   for (std::uint64_t seed = 1; seed <= 300; seed += kEvery) {
     FaultEnv env(seed);
     env.set_memory_file_system(GetParam().memory_file_system);
     Workload w(env, small_options(GetParam().durability), seed);
     ASSERT_TRUE(w.open());
-    // Both tries of the first batch fail; the disk works for what comes after.
+    // Both attempts to write the first batch fail. Later writes succeed.
     env.fail(kWrite, 1, EIO, false);
     env.fail(kWrite, 2, EIO, false);
     for (int i = 0; i < 200; ++i) {
@@ -190,9 +190,9 @@ TEST_P(JournalFaults, ARecordThatWaitsForRoomIsNotTakenWhenTheQueueBeforeItFaile
   }
 }
 
-// Each try left an empty segment that was charged whole, and the disk's recovery found the budget
-// used up.
-TEST_P(LosingJournals, Bug_TriesOfASickDiskDoNotEatTheBudget) {
+// Regression test: each retry left an empty segment that counted in full against the budget, so the
+// budget was exhausted by the time the disk recovered.
+TEST_P(LosingJournals, Bug_RetriesOnFailingDiskDoNotConsumeBudget) {
   FaultEnv env;
   Workload w(env, small_options(GetParam().durability), 3);
   ASSERT_TRUE(w.open());
@@ -211,27 +211,28 @@ TEST_P(LosingJournals, Bug_TriesOfASickDiskDoNotEatTheBudget) {
   EXPECT_LT(w.journal->bytes(), 2 * w.options.segment_bytes);
 }
 
-// A segment that is given up has its room no more.
-TEST_P(LosingJournals, Bug_SegmentsThatFailedDoNotEatTheBudget) {
+// An abandoned segment must release its unused share of the budget.
+TEST_P(LosingJournals, Bug_FailedSegmentsDoNotConsumeBudget) {
   FaultEnv env;
   Workload w(env, small_options(GetParam().durability), 3);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 100; ++i) {
     ASSERT_TRUE(w.commit());
     env.fail(kWrite, 1, EIO, false);
-    ASSERT_TRUE(w.wait_safe()) << "in a fresh segment, " << i;
+    ASSERT_TRUE(w.wait_safe()) << "expected a retry in a new segment, iteration " << i;
   }
   EXPECT_EQ(w.journal->last_seq(), 100U);
 }
 
-TEST_P(LosingJournals, ALostRecordDoesNotReturn) {
+// A record whose request failed with an error must not reappear, even after a crash.
+TEST_P(LosingJournals, LostRecordDoesNotReappear) {
   for (std::uint64_t seed = 1; seed < 60; ++seed) {
     FaultEnv env(seed);
     Workload w(env, small_options(GetParam().durability), seed);
     ASSERT_TRUE(w.open());
     for (int i = 0; i < 20; ++i) ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.wait_safe());
-    // The write or its sync fails, and no other segment can be made.
+    // The write or its sync fails, and no replacement segment can be created.
     env.fail(GetParam().durability == Durability::kDisk && seed % 2 == 0 ? kSync : kWrite, 1, EIO,
              false, seed % 3 == 0);
     env.fail(kCreate | kTruncate, 1, EIO, true);
@@ -241,12 +242,12 @@ TEST_P(LosingJournals, ALostRecordDoesNotReturn) {
     EXPECT_TRUE(w.journal->failing());
     EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(20));
     EXPECT_TRUE(w.system_is_as_recorded());
-    // Killed before the disk is well, and after.
+    // Kill the daemon both before and after the disk recovers.
     for (const bool is_well : {false, true}) {
       if (is_well) {
         env.clear_faults();
         ASSERT_TRUE(w.resumes());
-        w.options.lost.reset();  // the journal says it itself now
+        w.options.lost.reset();  // the journal itself now records the loss
       }
       env.freeze();
       w.drop();
@@ -262,7 +263,7 @@ TEST_P(LosingJournals, ALostRecordDoesNotReturn) {
   }
 }
 
-TEST_P(LosingJournals, OneThatBeginsFailingTriesTheDiskWithTheFirstProbe) {
+TEST_P(LosingJournals, JournalOpenedAsFailingDoesNotWriteBeforeFirstProbe) {
   FaultEnv env;
   Workload w(env, small_options(GetParam().durability), 3);
   ASSERT_TRUE(w.open());
@@ -275,12 +276,12 @@ TEST_P(LosingJournals, OneThatBeginsFailingTriesTheDiskWithTheFirstProbe) {
   EXPECT_FALSE(w.commit());
   EXPECT_TRUE(w.journal->failing());
   expect_resumed(w);
-  expect_recovered(env, w, "begun failing");
+  expect_recovered(env, w, "opened as failing");
 }
 
-// An append() that met a failed write while it made room left a journal that refused everything for
-// ever: flush() had nothing to write, so nobody heard of the records that were lost.
-TEST_P(LosingJournals, Bug_AWriteThatFailsWithinAnAppendIsToldByFlush) {
+// Regression test: if a write failed while append() was making space, the journal rejected records
+// indefinitely. flush() had nothing to write, so it never reported the lost records.
+TEST_P(LosingJournals, Bug_FlushReportsWriteFailureDuringAppend) {
   FaultEnv env;
   Workload w(env, small_options(GetParam().durability), 5);
   ASSERT_TRUE(w.open());
@@ -298,7 +299,7 @@ TEST_P(LosingJournals, Bug_AWriteThatFailsWithinAnAppendIsToldByFlush) {
   EXPECT_EQ(w.journal->last_seq(), safe);
   env.clear_faults();
   expect_resumed(w);
-  expect_recovered(env, w, "within append()");
+  expect_recovered(env, w, "failure during append()");
 }
 
 }  // namespace

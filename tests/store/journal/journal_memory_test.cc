@@ -1,4 +1,4 @@
-// An append allocates nothing once warm, and a tail neither.
+// Checks the journal's heap usage. After warm-up, neither appending nor tailing may allocate.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -39,7 +39,7 @@ std::string bytes_field(unsigned field, std::string_view value) {
   return text;
 }
 
-TEST(JournalMemory, ARecordThatNamesMoreNodesThanItHasTakesNoMemoryForThem) {
+TEST(JournalMemory, BogusAncestorCountDoesNotCauseLargeAllocation) {
   constexpr std::size_t kNodes = 100'000;
   const std::string change = number_field(1, 1) + bytes_field(3, '/' + std::string(kNodes, 'a')) +
                              number_field(5, 1) + number_field(6, kNodes);
@@ -51,7 +51,7 @@ TEST(JournalMemory, ARecordThatNamesMoreNodesThanItHasTakesNoMemoryForThem) {
   EXPECT_LT(largest, commit.size());
 }
 
-TEST(JournalMemory, AnAppendAndItsTailAllocateNothingInSteadyState) {
+TEST(JournalMemory, AppendAndTailDoNotAllocateInSteadyState) {
   FaultEnv env;
   env.set_memory_file_system(true);
   JournalOptions options = small_options(Durability::kProcess);
@@ -72,7 +72,8 @@ TEST(JournalMemory, AnAppendAndItsTailAllocateNothingInSteadyState) {
         .has_value();
   };
   World other;
-  const PermRef kept = make_perms(other.perms, 1, 2);  // interned: the tail finds it there
+  // Keep the list interned so that the tail does not have to allocate it.
+  const PermRef kept = make_perms(other.perms, 1, 2);
   const auto tail = open_tail(env, **journal, other.perms, 1);
   const std::function<void(const Record&)> visit = [](const Record&) {};
   for (Seq seq = 1; seq <= 10; ++seq) {

@@ -1,4 +1,4 @@
-// The real Env on tmpfs and on disk, with real SIGKILLs.
+// Tests the journal with the POSIX Env on tmpfs and on disk, including real SIGKILLs.
 #include <gtest/gtest.h>
 #include <poll.h>
 #include <signal.h>
@@ -54,7 +54,7 @@ INSTANTIATE_TEST_SUITE_P(Policies, PosixJournal,
                                            Mode{"Disk", Durability::kDisk, "/tmp"}),
                          [](const auto& info) { return info.param.name; });
 
-TEST_P(PosixJournal, RunsAndRecoversAndItsFilesArePrivate) {
+TEST_P(PosixJournal, RecoversAndKeepsFilesPrivate) {
   ASSERT_FALSE(directory.empty());
   Workload w(*env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
@@ -79,32 +79,34 @@ TEST_P(PosixJournal, RunsAndRecoversAndItsFilesArePrivate) {
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(3000));
 }
 
-TEST_P(PosixJournal, G4_CheckpointsThatHaveNoRoomLieOnTheDisk) {
+TEST_P(PosixJournal, G4_CheckpointsOverflowToDiskWhenSpaceIsLow) {
   Workload w(*env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
   CheckpointPlace place(w.options.directory);
   place.disk = directory + "/disk/checkpoints";
-  place.for_segments = [] { return ~std::uint64_t{0} / 2; };  // there is never any
+  place.for_segments = [] { return ~std::uint64_t{0} / 2; };  // never enough space for a checkpoint
   const auto on_disk = [&] { return env->list_directory(place.disk)->size(); };
   for (int i = 1; i <= 900; ++i) {
     ASSERT_TRUE(w.commit());
     if (i % 300 != 0) continue;
     ASSERT_TRUE(w.wait_safe());
     const CheckpointMeta meta{.seq = w.journal->last_seq(), .boot_id = kBoot, .starts = 1};
-    // Twice: the second one takes the place of a good one of the same Seq.
+    // Write twice, so that the second checkpoint replaces a valid one with the same sequence
+    // number.
     for (int again = 0; again < 2; ++again) {
       const auto written = write_checkpoint(*env, place, meta, w.world->tree, w.system);
       ASSERT_TRUE(written) << written.error().what;
     }
     w.journal->checkpoint_done(meta.seq);
   }
-  EXPECT_EQ(on_disk(), 2U) << "older ones go";
+  EXPECT_EQ(on_disk(), 2U) << "older checkpoints should be deleted";
   EXPECT_FALSE(has_lost_checkpoint(*env, w.options.directory));
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.report.checkpoint_seq, 900U);
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(900));
 
-  // Whoever removes the newest from the disk leaves the one before it, and the records.
+  // If the newest checkpoint is deleted from the disk, recovery uses the previous one and the
+  // journal records.
   const std::string newest = w.options.directory + "/" + checkpoint_name(900);
   ASSERT_TRUE(env->remove_file(env->link_target(newest)));
   EXPECT_TRUE(has_lost_checkpoint(*env, w.options.directory));
@@ -112,7 +114,8 @@ TEST_P(PosixJournal, G4_CheckpointsThatHaveNoRoomLieOnTheDisk) {
   EXPECT_EQ(w.report.checkpoint_seq, 600U);
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(900));
 
-  // A reboot that takes the journal takes them too, and the next checkpoint clears the disk.
+  // If a reboot wipes the journal directory, the checkpoints on disk are ignored. The next
+  // checkpoint deletes them.
   w.journal.reset();
   std::filesystem::remove_all(w.options.directory);
   ASSERT_TRUE(w.open()) << w.error.message;
@@ -125,8 +128,9 @@ TEST_P(PosixJournal, G4_CheckpointsThatHaveNoRoomLieOnTheDisk) {
   EXPECT_TRUE(env->link_target(w.options.directory + "/" + checkpoint_name(1)).empty());
 }
 
-// The child reports each safe Seq through a pipe, as a daemon answers, and is killed at random.
-TEST_P(PosixJournal, NothingAnsweredIsLostBySigkill) {
+// The child process reports each durable sequence number through a pipe, as the daemon would in a
+// reply, and is killed at a random point.
+TEST_P(PosixJournal, SigkillLosesNoAcknowledgedRecord) {
   ASSERT_FALSE(directory.empty());
   std::mt19937_64 random(42);
   Seq answered = 0;
@@ -161,7 +165,7 @@ TEST_P(PosixJournal, NothingAnsweredIsLostBySigkill) {
     ::close(pipe_fds[0]);
     int status = 0;
     ASSERT_EQ(::waitpid(child, &status, 0), child);
-    ASSERT_TRUE(WIFSIGNALED(status)) << "the child gave up with " << WEXITSTATUS(status);
+    ASSERT_TRUE(WIFSIGNALED(status)) << "the child exited with status " << WEXITSTATUS(status);
 
     Workload w(*env, options(), 1);
     ASSERT_TRUE(w.open()) << w.error.message;
@@ -171,9 +175,9 @@ TEST_P(PosixJournal, NothingAnsweredIsLostBySigkill) {
   EXPECT_GT(answered, 100U);
 }
 
-TEST_P(PosixJournal, ARealFileSizeLimitIsAnErrorAndNoSignal) {
+TEST_P(PosixJournal, FileSizeLimitCausesErrorInsteadOfSignal) {
   ASSERT_FALSE(directory.empty());
-  // RLIMIT_FSIZE stands in for a full disk, which a test cannot make without root: EFBIG.
+  // A test cannot create a full disk without root, so use RLIMIT_FSIZE, which causes EFBIG.
   const pid_t child = ::fork();
   ASSERT_GE(child, 0);
   if (child == 0) {

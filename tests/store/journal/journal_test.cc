@@ -1,4 +1,4 @@
-// What every policy must do, and what each promises.
+// Tests the behaviour common to all durability modes, and the guarantees of each mode.
 #include "store/journal/journal.hh"
 
 #include <gtest/gtest.h>
@@ -40,19 +40,19 @@ INSTANTIATE_TEST_SUITE_P(Policies, JournalModes,
                                            kQuorum),
                          name_of);
 
-// Those that a kill leaves something of.
+// The modes whose records survive a kill.
 class LastingJournals : public JournalModes {};
 INSTANTIATE_TEST_SUITE_P(Policies, LastingJournals,
                          ::testing::Values(kProcessMapped, kProcessWritten, kDisk, kQuorum),
                          name_of);
 
-// Those whose user prepares segments; a disk's sync thread does it by itself.
+// The modes in which the caller prepares segments. With `disk`, the sync thread does this.
 class PreparedJournals : public JournalModes {};
 INSTANTIATE_TEST_SUITE_P(Policies, PreparedJournals,
                          ::testing::Values(kMemory, kProcessMapped, kProcessWritten, kQuorum),
                          name_of);
 
-TEST_P(JournalModes, AFreshDirectoryBeginsEmptyAtSeqOne) {
+TEST_P(JournalModes, NewDirectoryStartsEmpty) {
   Workload w(env, options(), 1);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_TRUE(w.report.fresh);
@@ -64,7 +64,7 @@ TEST_P(JournalModes, AFreshDirectoryBeginsEmptyAtSeqOne) {
             GetParam().memory_file_system && GetParam().durability != Durability::kQuorum);
 }
 
-TEST_P(JournalModes, WhatWasSafeIsThereAfterAKillAcrossManySegments) {
+TEST_P(JournalModes, DurableRecordsSurviveKillAcrossManySegments) {
   Workload w(env, options(), 2);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 1500; ++i) {
@@ -92,7 +92,7 @@ TEST_P(JournalModes, WhatWasSafeIsThereAfterAKillAcrossManySegments) {
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(safe));
 }
 
-TEST_P(JournalModes, ImmediateMeansSafeOnReturnAndOtherwiseOnlyAfterFlush) {
+TEST_P(JournalModes, RecordIsDurableOnAppendOrAfterFlush) {
   Workload w(env, options(), 3);
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.commit());
@@ -106,7 +106,7 @@ TEST_P(JournalModes, ImmediateMeansSafeOnReturnAndOtherwiseOnlyAfterFlush) {
   }
 }
 
-TEST_P(JournalModes, ARecordOutOfOrderOrUnreadableIsRefusedAndHarmsNothing) {
+TEST_P(JournalModes, RejectsOutOfOrderOrInvalidRecordWithoutFailing) {
   Workload w(env, options(), 4);
   ASSERT_TRUE(w.open());
   const auto wrong = w.journal->append(CommitRecord{.seq = 2});
@@ -114,14 +114,14 @@ TEST_P(JournalModes, ARecordOutOfOrderOrUnreadableIsRefusedAndHarmsNothing) {
   EXPECT_EQ(wrong.error().code, EINVAL);
   Change change;
   change.kind = ChangeKind::kCreate;
-  change.path = "/x";  // no permissions
+  change.path = "/x";  // invalid: a new node needs permissions
   EXPECT_EQ(w.journal->append(CommitRecord{.seq = 1, .changes = {&change, 1}}).error().code,
             EINVAL);
   EXPECT_FALSE(w.journal->failing());
   EXPECT_TRUE(w.commit());
 }
 
-TEST_P(JournalModes, AFullBudgetIsEnospcUntilACheckpointAndHistoryFreeSegments) {
+TEST_P(JournalModes, FullBudgetReturnsEnospcUntilSegmentsAreFreed) {
   Workload w(env, options(), 5);
   w.options.budget_bytes = 4 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
@@ -143,19 +143,19 @@ TEST_P(JournalModes, AFullBudgetIsEnospcUntilACheckpointAndHistoryFreeSegments) 
   const Seq last = w.journal->last_seq();
   kill(w);
   ASSERT_TRUE(w.open()) << w.error.message;
-  const Seq expected = survives_kill() ? last : full;  // the checkpoint survives any policy
+  const Seq expected = survives_kill() ? last : full;  // the checkpoint survives in every mode
   EXPECT_EQ(w.journal->last_seq(), expected);
   EXPECT_EQ(w.report.checkpoint_seq, full);
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(expected));
 }
 
-TEST_P(JournalModes, AFullBudgetThatIsRaisedTakesRecordsAgain) {
+TEST_P(JournalModes, RaisingFullBudgetResumesAppends) {
   Workload w(env, options(), 5);
   w.options.budget_bytes = 4 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
   while (w.commit(3, 200)) ASSERT_TRUE(w.wait_safe());
   w.journal->raise_budget(w.options.segment_bytes);
-  EXPECT_FALSE(w.journal->probe()) << "it does not become less";
+  EXPECT_FALSE(w.journal->probe()) << "a smaller budget should be ignored";
   w.journal->raise_budget(8 * w.options.segment_bytes);
   EXPECT_TRUE(w.resumes());
   EXPECT_TRUE(w.commit(3, 200));
@@ -163,7 +163,7 @@ TEST_P(JournalModes, AFullBudgetThatIsRaisedTakesRecordsAgain) {
   EXPECT_GT(w.journal->bytes(), w.options.budget_bytes);
 }
 
-TEST_P(JournalModes, ARecordLargerThanASegmentGetsOneOfItsSize) {
+TEST_P(JournalModes, OversizedRecordGetsLargerSegment) {
   Workload w(env, options(), 6);
   ASSERT_TRUE(w.open());
   ASSERT_TRUE(w.commit());
@@ -172,14 +172,14 @@ TEST_P(JournalModes, ARecordLargerThanASegmentGetsOneOfItsSize) {
   change.path = "/";
   change.value = value;
   const CommitRecord commit{.seq = 2, .kind = CommitKind::kSingle, .changes = {&change, 1}};
-  // The tree has its own limit of a value's size: only the log is looked at here.
+  // The tree has a separate limit on value size. This test only checks the journal.
   ASSERT_TRUE(w.journal->append(commit).has_value());
   ASSERT_TRUE(w.wait_safe());
   EXPECT_GE(w.journal->bytes(), 3 * w.options.segment_bytes);
   ASSERT_TRUE(w.commit());
 }
 
-TEST_P(JournalModes, ARecordLargerThanTheBudgetIsRefusedWithoutFailing) {
+TEST_P(JournalModes, RejectsRecordLargerThanBudgetWithoutFailing) {
   Workload w(env, options(), 7);
   ASSERT_TRUE(w.open());
   const std::string value(w.options.budget_bytes, 'v');
@@ -194,7 +194,7 @@ TEST_P(JournalModes, ARecordLargerThanTheBudgetIsRefusedWithoutFailing) {
   EXPECT_TRUE(w.commit());
 }
 
-TEST_P(JournalModes, RestartsCountAndDoNotEatTheBudget) {
+TEST_P(JournalModes, RestartsAreCountedAndDoNotConsumeBudget) {
   Workload w(env, options(), 8);
   w.options.budget_bytes = 16 * w.options.segment_bytes;
   for (std::uint64_t start = 0; start < 40; ++start) {
@@ -213,7 +213,7 @@ TEST_P(JournalModes, RestartsCountAndDoNotEatTheBudget) {
   }
 }
 
-TEST_P(LastingJournals, StateOfAnotherBootIsKeptOrLeftToHistory) {
+TEST_P(LastingJournals, StateFromAnotherBootIsRestoredOrReset) {
   Workload w(env, options(), 9);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
@@ -228,14 +228,15 @@ TEST_P(LastingJournals, StateOfAnotherBootIsKeptOrLeftToHistory) {
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(60));
   kill(w);
 
-  // The segment begun just now is of this boot: nothing of another is left to judge but history.
+  // The newest segment now belongs to kOtherBoot, so switching back counts as another reboot.
+  // Without restore_on_reboot, the old records are only of use to the history.
   w.options.boot_id = kBoot;
   w.options.keep_after_reboot = false;
   ASSERT_TRUE(w.open());
   EXPECT_TRUE(w.report.other_boot);
   EXPECT_FALSE(w.report.fresh);
   EXPECT_EQ(w.report.records_replayed, 0U);
-  EXPECT_EQ(w.journal->last_seq(), 60U) << "numbers are never used twice";
+  EXPECT_EQ(w.journal->last_seq(), 60U) << "sequence numbers must never be reused";
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(0));
   EXPECT_EQ(w.report.starts, 2U);
   EXPECT_GT(w.report.last_connection, 0U);
@@ -243,7 +244,7 @@ TEST_P(LastingJournals, StateOfAnotherBootIsKeptOrLeftToHistory) {
   ASSERT_TRUE(w.wait_safe());
   kill(w);
 
-  // The new life goes on, without the old one.
+  // A restart in the same boot recovers only the records appended since the reset.
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_FALSE(w.report.other_boot);
   EXPECT_EQ(w.report.records_replayed, 10U);
@@ -251,7 +252,7 @@ TEST_P(LastingJournals, StateOfAnotherBootIsKeptOrLeftToHistory) {
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(70));
 }
 
-TEST_P(JournalModes, ACheckpointFromElsewhereIsAStart) {
+TEST_P(JournalModes, StartsFromExternallyWrittenCheckpoint) {
   const World world;
   const CheckpointMeta meta{.seq = Seq{1} << 32,
                             .time_us = 1,
@@ -271,7 +272,7 @@ TEST_P(JournalModes, ACheckpointFromElsewhereIsAStart) {
   EXPECT_EQ(w.journal->safe_seq(), (Seq{1} << 32) + 1);
 }
 
-TEST_P(PreparedJournals, TheNextSegmentIsPreparedAheadSoThatAnAppendMakesNoFile) {
+TEST_P(PreparedJournals, PreparedSegmentAvoidsFileCreationInAppend) {
   Workload w(env, options(), 11);
   ASSERT_TRUE(w.open());
   while (!w.journal->wants_preparation()) {
@@ -280,21 +281,22 @@ TEST_P(PreparedJournals, TheNextSegmentIsPreparedAheadSoThatAnAppendMakesNoFile)
   }
   const std::uint64_t before = w.journal->bytes();
   w.journal->prepare();
-  if (GetParam().memory_file_system) {  // a thread makes it; it is taken by the call after
+  // A background thread creates the segment, and the next prepare() call picks it up.
+  if (GetParam().memory_file_system) {
     while (!w.journal->wants_preparation()) std::this_thread::yield();
     w.journal->prepare();
   }
   EXPECT_FALSE(w.journal->wants_preparation());
   EXPECT_EQ(w.journal->bytes(), before + w.options.segment_bytes);
   env.fail(kCreate | kMap | kPreallocate, 1, EIO, true);
-  while (!w.journal->wants_preparation()) {  // again: so the prepared one was entered
+  while (!w.journal->wants_preparation()) {  // true again once the prepared segment is in use
     ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.wait_safe());
   }
   EXPECT_FALSE(env.fault_struck());
 }
 
-TEST_P(JournalModes, BytesSinceCheckpointGrowAndFallBack) {
+TEST_P(JournalModes, CheckpointResetsBytesSinceCheckpoint) {
   Workload w(env, options(), 12);
   ASSERT_TRUE(w.open());
   EXPECT_EQ(w.journal->bytes_since_checkpoint(), 0U);
@@ -304,7 +306,7 @@ TEST_P(JournalModes, BytesSinceCheckpointGrowAndFallBack) {
   EXPECT_EQ(w.journal->bytes_since_checkpoint(), 0U);
 }
 
-TEST_P(LastingJournals, SegmentsGoOnlyWhenCheckpointAndHistoryHaveThem) {
+TEST_P(LastingJournals, DeletesSegmentsOnlyWhenCoveredByCheckpointAndHistory) {
   Workload w(env, options(), 13);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 600; ++i) {
@@ -313,21 +315,21 @@ TEST_P(LastingJournals, SegmentsGoOnlyWhenCheckpointAndHistoryHaveThem) {
       ASSERT_TRUE(w.wait_safe());
     }
   }
-  ASSERT_TRUE(w.wait_safe());  // the last ones may need another segment
+  ASSERT_TRUE(w.wait_safe());  // the last records may need another segment
   const std::size_t before = segments();
   ASSERT_GT(before, 3U);
   w.journal->history_done(600);
   EXPECT_EQ(segments(), before);
   ASSERT_TRUE(w.checkpoint());
-  EXPECT_EQ(segments(), before) << "should that one be damaged, they are needed";
+  EXPECT_EQ(segments(), before) << "the segments are needed if the checkpoint is damaged";
   ASSERT_TRUE(w.commit());
   ASSERT_TRUE(w.checkpoint());
-  EXPECT_LE(segments(), 2U) << "the open one, and perhaps one prepared";
-  w.journal->checkpoint_done(1);  // an old answer changes nothing
+  EXPECT_LE(segments(), 2U) << "expected the open segment and at most one prepared segment";
+  w.journal->checkpoint_done(1);  // a stale notification has no effect
   EXPECT_LE(segments(), 2U);
 }
 
-TEST_P(LastingJournals, ADamagedNewestCheckpointLosesNothing) {
+TEST_P(LastingJournals, DamagedNewestCheckpointLosesNoRecords) {
   Workload w(env, options(), 14);
   ASSERT_TRUE(w.open());
   const auto commit = [&w](int count) {
@@ -345,30 +347,31 @@ TEST_P(LastingJournals, ADamagedNewestCheckpointLosesNothing) {
     EXPECT_EQ(w.report.checkpoint_seq, before);
     EXPECT_EQ(w.journal->last_seq(), last);
     EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(last));
-    EXPECT_FALSE(env.exists(file(checkpoint_name(newest)))) << "it would pass for a good one";
+    EXPECT_FALSE(env.exists(file(checkpoint_name(newest))))
+        << "the damaged checkpoint could be mistaken for a valid one";
   };
   commit(400);
   ASSERT_TRUE(w.checkpoint());
   w.journal->history_done(400);
-  ASSERT_NO_FATAL_FAILURE(damage_and_reopen(400, 0, 400));  // from the beginning
+  ASSERT_NO_FATAL_FAILURE(damage_and_reopen(400, 0, 400));  // replays the whole journal
 
   for (const Seq seq : {800U, 1200U, 1600U}) {
     commit(400);
     ASSERT_TRUE(w.checkpoint());
     w.journal->history_done(seq);
   }
-  EXPECT_FALSE(env.exists(file(segment_name(1)))) << "they are not kept for ever";
+  EXPECT_FALSE(env.exists(file(segment_name(1)))) << "old segments should eventually be deleted";
   commit(50);
   ASSERT_NO_FATAL_FAILURE(damage_and_reopen(1600, 1200, 1650));
 
-  // What recovery found is what the next ones rely on.
+  // Later checkpoints must fall back on the checkpoint that recovery loaded.
   ASSERT_TRUE(w.checkpoint());
   w.journal->history_done(1650);
   commit(50);
   ASSERT_NO_FATAL_FAILURE(damage_and_reopen(1650, 1200, 1700));
 }
 
-TEST_P(LastingJournals, HalfAFullBudgetLetsSegmentsGoWithTheNewestCheckpoint) {
+TEST_P(LastingJournals, HalfFullBudgetDeletesFallbackSegments) {
   Workload w(env, options(), 15);
   w.options.budget_bytes = 8 * w.options.segment_bytes;
   ASSERT_TRUE(w.open());
@@ -386,7 +389,7 @@ TEST_P(LastingJournals, HalfAFullBudgetLetsSegmentsGoWithTheNewestCheckpoint) {
   fill_to(4);
   ASSERT_TRUE(w.commit());
   EXPECT_FALSE(env.exists(file(segment_name(1))));
-  // All of the budget is there for what no checkpoint has.
+  // The whole budget is available for records that no checkpoint covers.
   while (w.commit(3, 200)) ASSERT_TRUE(w.wait_safe());
   EXPECT_GT(w.journal->bytes(), 7 * w.options.segment_bytes);
   const Seq last = w.journal->last_seq();

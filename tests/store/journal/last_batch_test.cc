@@ -1,5 +1,6 @@
-// Policy disk: a daemon is killed after it wrote a batch and before it knew that the disk has it.
-// The next one reads the batch from the page cache and answers for it.
+// Tests `disk` durability when the daemon is killed after writing a batch but before syncing it.
+// The next daemon reads the batch from the page cache and treats it as durable, so it must make
+// sure that the batch reaches the disk.
 #include <gtest/gtest.h>
 
 #include <cerrno>
@@ -15,7 +16,8 @@ constexpr Seq kWritten = 23;
 
 class LastBatch : public RecoveryTest {
  protected:
-  // Records up to kSynced are on the disk, those up to kWritten are only seen.
+  // Leaves the records up to kSynced on the disk, and the rest up to kWritten only in the page
+  // cache.
   void write_without_sync(Workload& w) {
     ASSERT_TRUE(w.open()) << w.error.message;
     while (w.journal->last_seq() < kSynced) ASSERT_TRUE(w.commit());
@@ -29,7 +31,8 @@ class LastBatch : public RecoveryTest {
     ASSERT_TRUE((*env.open_file(segments().front(), true))->write_at(0, seen));
   }
 
-  // What a start counted as safe survives a power cut, and so does what follows it.
+  // Checks that the records that recovery reports as durable survive a power cut, as does the next
+  // record.
   void expect_kept(Workload& w) {
     ASSERT_TRUE(w.open()) << w.error.message;
     if (w.journal->failing()) {
@@ -49,7 +52,7 @@ class LastBatch : public RecoveryTest {
   }
 };
 
-TEST_F(LastBatch, Bug_IsOnTheDiskWhicheverSyncOfTheStartFails) {
+TEST_F(LastBatch, Bug_IsDurableIfAnySyncFailsDuringStartup) {
   for (std::uint64_t nth = 1; nth < 8; ++nth) {
     SCOPED_TRACE(nth);
     env = FaultEnv(nth);
@@ -60,7 +63,7 @@ TEST_F(LastBatch, Bug_IsOnTheDiskWhicheverSyncOfTheStartFails) {
   }
 }
 
-TEST_F(LastBatch, Bug_IsOnTheDiskWhenAStartWasKilledBeforeItsSync) {
+TEST_F(LastBatch, Bug_IsDurableIfStartupIsKilledBeforeSync) {
   Workload w(env, small_options(Durability::kDisk), 3);
   ASSERT_NO_FATAL_FAILURE(write_without_sync(w));
   const auto file = *env.open_file(segments().front(), true);
@@ -69,8 +72,8 @@ TEST_F(LastBatch, Bug_IsOnTheDiskWhenAStartWasKilledBeforeItsSync) {
   ASSERT_NO_FATAL_FAILURE(expect_kept(w));
 }
 
-// The kernel tells a failure once and calls the pages clean.
-TEST_F(LastBatch, Bug_IsOnTheDiskWhenTheDaemonBeforeWasToldOfTheFailure) {
+// The kernel reports a sync failure only once, and then marks the pages clean.
+TEST_F(LastBatch, Bug_IsDurableIfPreviousDaemonConsumedSyncError) {
   Workload w(env, small_options(Durability::kDisk), 4);
   ASSERT_NO_FATAL_FAILURE(write_without_sync(w));
   env.fail(kSync, 1, EIO, false);
@@ -78,9 +81,9 @@ TEST_F(LastBatch, Bug_IsOnTheDiskWhenTheDaemonBeforeWasToldOfTheFailure) {
   ASSERT_NO_FATAL_FAILURE(expect_kept(w));
 }
 
-// The start that writes it again may end at any step, and the one after it too: one whole copy is
-// always on the disk.
-TEST_F(LastBatch, IsNeverLostByStartsThatEndHalfWay) {
+// Two consecutive start-ups that rewrite the batch may each be interrupted at any step. A complete
+// copy of the batch must be on the disk at all times.
+TEST_F(LastBatch, SurvivesInterruptedStartups) {
   for (std::uint64_t nth = 1; nth < 16; ++nth) {
     for (std::uint64_t then = 1; then < 16; ++then) {
       SCOPED_TRACE(std::to_string(nth) + ", " + std::to_string(then));

@@ -1,4 +1,4 @@
-// Each kind of journal, as a parameter of tests.
+// The journal implementations, as values for parameterised tests.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -17,7 +17,7 @@ struct Mode {
 
 inline constexpr Mode kMemory{"Memory", Durability::kMemory, true};
 inline constexpr Mode kProcessMapped{"ProcessMapped", Durability::kProcess, true};
-inline constexpr Mode kProcessWritten{"ProcessWritten", Durability::kProcess, false};
+inline constexpr Mode kProcessWritten{"ProcessFile", Durability::kProcess, false};
 inline constexpr Mode kDisk{"Disk", Durability::kDisk, false};
 inline constexpr Mode kQuorum{"Quorum", Durability::kQuorum, true};
 

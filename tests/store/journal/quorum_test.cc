@@ -1,4 +1,4 @@
-// Durability quorum: what is safe, and what is recovered from a copy that others kept.
+// Tests `quorum` durability: when records become durable, and recovery from a replicated copy.
 #include <gtest/gtest.h>
 
 #include <cerrno>
@@ -13,7 +13,8 @@ class QuorumTest : public RecoveryTest {
  protected:
   QuorumTest() { env.set_memory_file_system(true); }
 
-  /// What others have when they were sent this many bytes of the file, as it is written back.
+  /// Replaces `file` with the copy that would be restored if only the first `bytes` bytes of
+  /// `original` had been replicated.
   void restore(const std::string& file, const std::string& original, std::uint64_t bytes) {
     std::string copy = original.substr(0, bytes);
     std::memcpy(copy.data() + kPublishedOffset, &bytes, sizeof bytes);
@@ -21,7 +22,7 @@ class QuorumTest : public RecoveryTest {
   }
 };
 
-TEST_F(QuorumTest, ARecordIsSafeWhenTheQuorumHasItAndNotBefore) {
+TEST_F(QuorumTest, RecordIsDurableOnlyOnceReplicated) {
   Workload w(env, small_options(Durability::kQuorum), 1);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 300; ++i) ASSERT_TRUE(w.commit());
@@ -30,12 +31,12 @@ TEST_F(QuorumTest, ARecordIsSafeWhenTheQuorumHasItAndNotBefore) {
   w.journal->quorum_has(120);
   EXPECT_EQ(w.journal->safe_seq(), 120U);
   w.journal->quorum_has(100);
-  EXPECT_EQ(w.journal->safe_seq(), 120U) << "it never falls";
+  EXPECT_EQ(w.journal->safe_seq(), 120U) << "the durable sequence number must never decrease";
   ASSERT_TRUE(w.commit());
   EXPECT_EQ(w.journal->safe_seq(), 120U);
 }
 
-TEST_F(QuorumTest, AfterAStartNothingIsSafeThoughAllIsRecovered) {
+TEST_F(QuorumTest, RecoveredRecordsAreNotInitiallyDurable) {
   Workload w(env, small_options(Durability::kQuorum), 2);
   fill(w, 50);
   ASSERT_TRUE(w.open()) << w.error.message;
@@ -43,9 +44,9 @@ TEST_F(QuorumTest, AfterAStartNothingIsSafeThoughAllIsRecovered) {
   EXPECT_EQ(w.journal->safe_seq(), 0U);
 }
 
-// The last transaction of the copier may have ended anywhere, and nobody was told of what came
-// after.
-TEST_F(QuorumTest, ACopyThatEndsWithinARecordGivesAllBeforeItInAnyBoot) {
+// The mirror's last transaction may end at any byte. Records beyond that point were never
+// acknowledged.
+TEST_F(QuorumTest, CopyEndingInsideRecordRecoversEarlierRecordsInAnyBoot) {
   Workload w(env, small_options(Durability::kQuorum), 3);
   fill(w, 12);
   const std::string file = segments().front();
@@ -61,12 +62,12 @@ TEST_F(QuorumTest, ACopyThatEndsWithinARecordGivesAllBeforeItInAnyBoot) {
       restore(file, original, bytes);
       ASSERT_TRUE(w.open()) << w.error.message;
       ASSERT_LE(w.journal->last_seq(), reached);
-      ASSERT_GE(w.journal->last_seq() + 1, reached) << "whole records are lost";
+      ASSERT_GE(w.journal->last_seq() + 1, reached) << "a complete record was lost";
       reached = w.journal->last_seq();
       ASSERT_EQ(w.world->tree.state_hash(), w.hash_at(reached));
     }
     EXPECT_EQ(reached, 0U);
-    // And it goes on from there.
+    // Appending can continue after a truncated record.
     for (const auto& name : segments()) ASSERT_TRUE(env.remove_file(name));
     restore(file, original, end - 1);
     ASSERT_TRUE(w.open());
@@ -75,12 +76,13 @@ TEST_F(QuorumTest, ACopyThatEndsWithinARecordGivesAllBeforeItInAnyBoot) {
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), 12U);
     EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(12));
-    w.trees = std::map(trees);  // the next copy has the first Seq 12 again
+    w.trees = std::map(trees);  // the next iteration restores the original record 12
   }
 }
 
-// With policy process a reboot may have taken it; here somebody was told of it.
-TEST_F(QuorumTest, ADamagedRecordIsNeverCutWhateverTheBoot) {
+// With `process` durability, a reboot could explain the damage. With `quorum`, the record was
+// acknowledged and must survive a reboot.
+TEST_F(QuorumTest, DamagedRecordIsNeverTruncatedInAnyBoot) {
   for (const char* boot : {kBoot, kOtherBoot}) {
     env = FaultEnv(9);
     env.set_memory_file_system(true);
@@ -95,7 +97,7 @@ TEST_F(QuorumTest, ADamagedRecordIsNeverCutWhateverTheBoot) {
   }
 }
 
-TEST_F(QuorumTest, AJournalOnADiskIsRefused) {
+TEST_F(QuorumTest, RejectsJournalOutsideTmpfs) {
   env.set_memory_file_system(false);
   Workload w(env, small_options(Durability::kQuorum), 5);
   ASSERT_FALSE(w.open());

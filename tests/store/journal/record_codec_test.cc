@@ -26,7 +26,7 @@ void expect_same(const pb::Origin& a, const Origin& b) {
   EXPECT_EQ(a.first_seq(), b.first_seq);
 }
 
-/// The lists of a record.
+/// Decodes the permission lists of a protobuf message.
 std::vector<std::vector<protocol::PermEntry>> lists_of(const auto& message) {
   std::vector<std::vector<protocol::PermEntry>> lists;
   std::vector<protocol::PermEntry> domains;
@@ -84,7 +84,7 @@ void expect_same_changes(std::span<const Change> a, std::span<const Change> b) {
   }
 }
 
-/// Random changes whose memory lives as long as this.
+/// Generates random changes and owns the strings that they refer to.
 struct RandomChanges {
   RandomChanges(PermTable& table, std::mt19937_64& random) {
     const std::size_t count = random() % 40;
@@ -129,7 +129,7 @@ Origin random_origin(std::mt19937_64& random) {
           .first_seq = random() % 2 == 0 ? random() : 0};
 }
 
-TEST(RecordCodec, TheGeneratedParserReadsCommitsBackEqual) {
+TEST(RecordCodec, CommitsRoundTripThroughProtobufAndDecoder) {
   std::mt19937_64 random(1);
   PermTable table;
   for (int round = 0; round < 300; ++round) {
@@ -172,7 +172,7 @@ TEST(RecordCodec, TheGeneratedParserReadsCommitsBackEqual) {
   }
 }
 
-TEST(RecordCodec, TheGeneratedParserReadsConflictsAndStartsBackEqual) {
+TEST(RecordCodec, ConflictsAndStartsRoundTripThroughProtobufAndDecoder) {
   std::mt19937_64 random(2);
   PermTable table;
   for (int round = 0; round < 100; ++round) {
@@ -228,8 +228,9 @@ TEST(RecordCodec, TheGeneratedParserReadsConflictsAndStartsBackEqual) {
   EXPECT_EQ(std::get<StartRecord>(**decoded).history, start.history);
 }
 
-// The golden bytes of docs/journal.md: a format change breaks this test, not a user's journal.
-TEST(RecordCodec, AWriteHasTheseBytes) {
+// Checks the example bytes in docs/journal.md, so that an accidental format change breaks this test
+// instead of a user's journal.
+TEST(RecordCodec, WriteMatchesGoldenBytes) {
   Change change;
   change.kind = ChangeKind::kWrite;
   change.path = "/a/b";
@@ -246,7 +247,7 @@ TEST(RecordCodec, AWriteHasTheseBytes) {
                         "\x3a\x0c\x08\x02\x1a\x04/a/b\x22\x02hi"));  // the change
 }
 
-TEST(RecordCodec, NewNodesAboveAreCounted) {
+TEST(RecordCodec, ImplicitAncestorsAreEncodedAsCount) {
   PermTable table;
   const PermRef perms = table.intern(std::vector<protocol::PermEntry>{{.domid = 5}});
   const std::string path = "/a/b/c";
@@ -260,10 +261,10 @@ TEST(RecordCodec, NewNodesAboveAreCounted) {
   }
   const CommitRecord commit{.seq = 9, .kind = CommitKind::kSingle, .changes = changes};
   EXPECT_EQ(encode(commit), std::string("\x12\x00\x18\x01"
-                                        "\x32\x05\x1a\x03\x00\x05\x01"  // the list
+                                        "\x32\x05\x1a\x03\x00\x05\x01"  // permission list
                                         "\x3a\x0e\x08\x01\x1a\x06/a/b/c\x28\x01\x30\x02",
                                         27));
-  changes[1].value = "v";  // as a request of its own has it
+  changes[1].value = "v";  // a node with a value needs its own encoded change
   RecordDecoder decoder(table);
   const std::string payload = encode(commit);
   const auto decoded = decoder.decode(9, 1, payload);
@@ -271,7 +272,7 @@ TEST(RecordCodec, NewNodesAboveAreCounted) {
   expect_same_changes(std::get<CommitRecord>(**decoded).changes, changes);
 }
 
-TEST(RecordCodec, MoreNodesAboveThanThePathHasAreMalformed) {
+TEST(RecordCodec, RejectsAncestorCountExceedingPathDepth) {
   PermTable table;
   RecordDecoder decoder(table);
   pb::Commit commit;
@@ -288,10 +289,11 @@ TEST(RecordCodec, MoreNodesAboveThanThePathHasAreMalformed) {
   }
   change.set_above(1);
   change.set_kind(3);
-  EXPECT_FALSE(decoder.decode(1, 1, commit.SerializeAsString()).has_value()) << "a removal";
+  EXPECT_FALSE(decoder.decode(1, 1, commit.SerializeAsString()).has_value())
+      << "a removal cannot have an ancestor count";
 }
 
-TEST(RecordCodec, WhatNamesNothingBeforeItIsMalformed) {
+TEST(RecordCodec, RejectsInvalidBackReferences) {
   PermTable table;
   RecordDecoder decoder(table);
   pb::Commit commit;
@@ -315,10 +317,11 @@ TEST(RecordCodec, WhatNamesNothingBeforeItIsMalformed) {
   for (const std::uint64_t number : {0U, 5U, 1U, 0U}) list.add_entries(number);
   EXPECT_TRUE(decoder.decode(1, 1, commit.SerializeAsString()).has_value());
   list.add_entries(2 << 2);
-  EXPECT_FALSE(decoder.decode(1, 1, commit.SerializeAsString()).has_value()) << "no third domain";
+  EXPECT_FALSE(decoder.decode(1, 1, commit.SerializeAsString()).has_value())
+      << "reference to an undefined third domain";
 }
 
-TEST(RecordCodec, ARequestsOrdinalIsTheLastFieldOfItsOrigin) {
+TEST(RecordCodec, OrdinalIsLastFieldOfOrigin) {
   Change change;
   change.path = "/a";
   const CommitRecord commit{.seq = 9,
@@ -330,14 +333,14 @@ TEST(RecordCodec, ARequestsOrdinalIsTheLastFieldOfItsOrigin) {
                                         "\x3a\x06\x08\x02\x1a\x02/a"));
   PermTable table;
   RecordDecoder decoder(table);
-  // As every journal before had it.
+  // Older journals have no ordinal field.
   const auto old = decoder.decode(9, 1, "\x12\x02\x18\x03\x18\x01\x3a\x06\x08\x02\x1a\x02/a");
   ASSERT_TRUE(old.has_value());
   EXPECT_EQ(std::get<CommitRecord>(**old).origin.connection, 3U);
   EXPECT_EQ(std::get<CommitRecord>(**old).origin.ordinal, 0U);
 }
 
-TEST(RecordCodec, RefusesToEncodeWhatItCouldNotReadBack) {
+TEST(RecordCodec, EncoderRejectsInvalidChanges) {
   RecordEncoder encoder;
   std::size_t size = 0;
   Change change;
@@ -350,7 +353,7 @@ TEST(RecordCodec, RefusesToEncodeWhatItCouldNotReadBack) {
   EXPECT_FALSE(encoder.measure(CommitRecord{.seq = 1, .changes = {&change, 1}}, size));
 }
 
-TEST(RecordCodec, SurvivesEveryCutAndEveryFlippedByte) {
+TEST(RecordCodec, SurvivesTruncationAndBitFlips) {
   std::mt19937_64 random(3);
   PermTable table;
   const RandomChanges made(table, random);
@@ -375,10 +378,10 @@ TEST(RecordCodec, SurvivesEveryCutAndEveryFlippedByte) {
   }
 }
 
-TEST(RecordCodec, SkipsUnknownFieldsAndNamesUnknownTypes) {
+TEST(RecordCodec, SkipsUnknownFieldsAndReportsUnknownTypes) {
   PermTable table;
   RecordDecoder decoder(table);
-  // field 100, varint; field 101, 32 bits; field 102, 64 bits; then kind = 1
+  // Unknown fields 100 (varint), 101 (32 bits) and 102 (64 bits), followed by kind = 1.
   const std::string payload(
       "\xa0\x06\x05\xad\x06\x01\x02\x03\x04\xb1\x06\x01\x02\x03\x04\x05\x06"
       "\x07\x08\x18\x01",
@@ -386,7 +389,8 @@ TEST(RecordCodec, SkipsUnknownFieldsAndNamesUnknownTypes) {
   ASSERT_TRUE(decoder.decode(1, 1, payload).has_value());
   EXPECT_EQ(decoder.decode(1, 17, payload).error(), RecordDecoder::Failure::kUnknownType);
   EXPECT_EQ(decoder.decode(1, 1, "\x18").error(), RecordDecoder::Failure::kMalformed);
-  EXPECT_EQ(decoder.decode(1, 1, "").error(), RecordDecoder::Failure::kMalformed) << "no kind";
+  EXPECT_EQ(decoder.decode(1, 1, "").error(), RecordDecoder::Failure::kMalformed)
+      << "the kind field is missing";
 }
 
 }  // namespace

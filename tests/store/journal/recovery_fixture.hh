@@ -1,4 +1,4 @@
-// A journal that is killed and read again.
+// Test fixture for writing a journal, simulating a kill and recovering.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -15,6 +15,7 @@ namespace vxs::store::test {
 
 class RecoveryTest : public ::testing::Test {
  protected:
+  /// Opens the journal, appends `records` records in durable batches of `batch`, then calls kill().
   void fill(Workload& w, int records, int batch = 5) {
     ASSERT_TRUE(w.open()) << w.error.message;
     for (int i = 0; i < records; ++i) {
@@ -26,11 +27,13 @@ class RecoveryTest : public ::testing::Test {
     ASSERT_TRUE(w.wait_safe());
     kill(w);
   }
+  /// Simulates SIGKILL: destroys the journal without letting it write anything more.
   void kill(Workload& w) {
     env.freeze();
     w.drop();
     env.thaw();
   }
+  /// Returns the sorted paths of all segment files.
   [[nodiscard]] std::vector<std::string> segments() const {
     std::vector<std::string> out;
     for (const auto& name : env.names()) {
@@ -38,7 +41,7 @@ class RecoveryTest : public ::testing::Test {
     }
     return out;
   }
-  // Offset of a frame with that Seq in a file, found by its bytes; 0 if none.
+  // Scans `file` for the frame with sequence number `seq`. Returns its offset, or 0 if not found.
   [[nodiscard]] std::uint64_t find_seq(const std::string& file, Seq seq) const {
     const std::string bytes = env.contents(file);
     SegmentIdentity identity;

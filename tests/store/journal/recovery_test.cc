@@ -1,4 +1,5 @@
-// Torn ends, damage, and what recovery may and may not guess.
+// Tests recovery from torn writes and damage: when it may truncate the journal and when it must
+// fail.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -10,7 +11,7 @@
 namespace vxs::store::test {
 namespace {
 
-TEST_F(RecoveryTest, MappedDamageWithinThePublishedLengthIsRefusedAndNamed) {
+TEST_F(RecoveryTest, ReportsDamageWithinPublishedLengthOfMappedSegment) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 1);
   fill(w, 40);
@@ -27,7 +28,7 @@ TEST_F(RecoveryTest, MappedDamageWithinThePublishedLengthIsRefusedAndNamed) {
   EXPECT_NE(w.error.message.find("vxs fsck"), std::string::npos);
   EXPECT_EQ(env.contents(file), before);
 
-  // The daemon that serves reads up to the damage.
+  // With accept_damage, the journal opens read-only with the records that precede the damage.
   w.options.accept_damage = true;
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.journal->last_seq(), 20U);
@@ -38,14 +39,14 @@ TEST_F(RecoveryTest, MappedDamageWithinThePublishedLengthIsRefusedAndNamed) {
   const auto refused = w.journal->append(CommitRecord{.seq = 21});
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, EIO);
-  EXPECT_EQ(env.contents(file), before) << "nothing on disk is touched";
+  EXPECT_EQ(env.contents(file), before) << "the segment must not be modified";
   w.journal->checkpoint_done(20);
   w.journal->history_done(20);
   EXPECT_EQ(env.contents(file), before);
 }
 
-// What rings had on their way belongs to the state at which the daemon ended, and to no other.
-TEST_F(RecoveryTest, RingsAreThoseOfAnOrderlyEndAfterWhichNothingWasRecorded) {
+// In-flight ring data is valid only for the exact state in which the daemon shut down.
+TEST_F(RecoveryTest, RestoresRingDataOnlyDirectlyAfterCleanShutdown) {
   for (const bool mapped : {true, false}) {
     env = FaultEnv(9);
     env.set_memory_file_system(mapped);
@@ -66,20 +67,20 @@ TEST_F(RecoveryTest, RingsAreThoseOfAnOrderlyEndAfterWhichNothingWasRecorded) {
     EXPECT_EQ(w.report.rings, "first");
     kill(w);
     ASSERT_TRUE(w.open());
-    EXPECT_EQ(w.report.rings, "first") << "nothing was recorded of that start";
+    EXPECT_EQ(w.report.rings, "first") << "the previous run appended no records";
     ASSERT_TRUE(w.commit());
     ASSERT_TRUE(w.wait_safe());
     kill(w);
     ASSERT_TRUE(w.open());
-    EXPECT_EQ(w.report.rings, "") << "the state went on";
+    EXPECT_EQ(w.report.rings, "") << "the state has changed since the shutdown";
     end_with("second");
     w.options.boot_id = kOtherBoot;
     ASSERT_TRUE(w.open());
-    EXPECT_EQ(w.report.rings, "") << "the guests are others";
+    EXPECT_EQ(w.report.rings, "") << "the guests did not survive the reboot";
   }
 }
 
-TEST_F(RecoveryTest, EveryByteOfAMappedSegmentIsWatched) {
+TEST_F(RecoveryTest, CorruptByteInMappedSegmentIsDetectedOrHarmless) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 2);
   fill(w, 12);
@@ -94,7 +95,8 @@ TEST_F(RecoveryTest, EveryByteOfAMappedSegmentIsWatched) {
     env.put_file(file, good);
     env.damage(file, at);
     if (!w.open()) continue;
-    // Padding, the reserved words, or an opening that the first record could stand in for.
+    // Recovery succeeded, so the byte was in padding, in a reserved field, or in an opening header
+    // that can be derived from the first record.
     EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(w.journal->last_seq())) << at;
     EXPECT_TRUE(w.system_is_as_recorded());
     EXPECT_EQ(w.journal->last_seq(), 12U) << at;
@@ -106,7 +108,7 @@ TEST_F(RecoveryTest, EveryByteOfAMappedSegmentIsWatched) {
   }
 }
 
-TEST_F(RecoveryTest, ARecordOfAnEarlierBootThatDidNotSurviveIsCutUnderProcess) {
+TEST_F(RecoveryTest, ProcessModeTruncatesDamagedRecordFromEarlierBoot) {
   for (const bool mapped : {true, false}) {
     env = FaultEnv(9);
     env.set_memory_file_system(mapped);
@@ -130,26 +132,26 @@ TEST_F(RecoveryTest, ARecordOfAnEarlierBootThatDidNotSurviveIsCutUnderProcess) {
     kill(w);
     ASSERT_TRUE(w.open()) << w.error.message;
     EXPECT_EQ(w.journal->last_seq(), 40U);
-    EXPECT_EQ(w.report.bytes_cut, 0U) << "it was cut once and for all";
+    EXPECT_EQ(w.report.bytes_cut, 0U) << "the first recovery should have truncated the journal";
     EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(40));
   }
 }
 
-TEST_F(RecoveryTest, DiskDamageBelowDurableIsRefusedAndATornLastBatchIsCut) {
+TEST_F(RecoveryTest, DiskModeRejectsDurableDamageAndTruncatesTornBatch) {
   Workload w(env, small_options(Durability::kDisk), 4);
   fill(w, 40);
   const std::string file = segments().front();
   const std::string good = env.contents(file);
-  // In the middle: later batch headers say that it was safe.
+  // Damage in the middle is an error, because later batch headers show that the record was durable.
   env.damage(file, find_seq(file, 12) + 25);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
   EXPECT_NE(w.error.message.find("Seq 11 "), std::string::npos) << w.error.message;
-  // A batch header in the middle.
+  // The same applies to a damaged batch header in the middle.
   env.put_file(file, good);
   env.damage(file, find_seq(file, 11) - 10);
   ASSERT_FALSE(w.open());
-  // In the last batch: nothing says that it was safe, so it is a torn end.
+  // Nothing shows that the last batch was durable, so damage there is treated as a torn write.
   env.put_file(file, good);
   env.damage(file, find_seq(file, 38) + 25);
   ASSERT_TRUE(w.open()) << w.error.message;
@@ -158,7 +160,7 @@ TEST_F(RecoveryTest, DiskDamageBelowDurableIsRefusedAndATornLastBatchIsCut) {
   EXPECT_GT(w.report.bytes_cut, 0U);
 }
 
-TEST_F(RecoveryTest, ProcessWrittenDamageInAWholeBatchOfThisBootIsRefused) {
+TEST_F(RecoveryTest, ProcessModeRejectsDamageInCompleteBatchOfCurrentBoot) {
   Workload w(env, small_options(Durability::kProcess), 5);
   fill(w, 40);
   const std::string file = segments().front();
@@ -167,7 +169,7 @@ TEST_F(RecoveryTest, ProcessWrittenDamageInAWholeBatchOfThisBootIsRefused) {
   env.damage(file, at + 15);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
-  // A batch that the kill cut short: its prefix is there, then zeros.
+  // A batch whose write was interrupted by the kill consists of a valid prefix followed by zeros.
   std::string torn = good;
   std::fill(torn.begin() + static_cast<std::ptrdiff_t>(at), torn.end(), '\0');
   env.put_file(file, torn);
@@ -176,7 +178,7 @@ TEST_F(RecoveryTest, ProcessWrittenDamageInAWholeBatchOfThisBootIsRefused) {
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(37));
 }
 
-TEST_F(RecoveryTest, AMissingSegmentInTheMiddleIsDamage) {
+TEST_F(RecoveryTest, MissingMiddleSegmentIsDamage) {
   for (const Durability durability : {Durability::kProcess, Durability::kDisk}) {
     env = FaultEnv(3);
     Workload w(env, small_options(durability), 6);
@@ -191,7 +193,7 @@ TEST_F(RecoveryTest, AMissingSegmentInTheMiddleIsDamage) {
   }
 }
 
-TEST_F(RecoveryTest, ADamagedHeaderIsDamageUnlessACheckpointCoversTheSegment) {
+TEST_F(RecoveryTest, CorruptHeaderIsDamageUnlessCoveredByCheckpoint) {
   Workload w(env, small_options(Durability::kDisk), 7);
   fill(w, 400);
   const auto files = segments();
@@ -202,14 +204,14 @@ TEST_F(RecoveryTest, ADamagedHeaderIsDamageUnlessACheckpointCoversTheSegment) {
   EXPECT_NE(w.error.message.find("header is damaged"), std::string::npos) << w.error.message;
   env.put_file(files[1], good);
   ASSERT_TRUE(w.open());
-  ASSERT_TRUE(w.checkpoint());  // history holds the segments back
+  ASSERT_TRUE(w.checkpoint());  // the segments are still kept for the history
   kill(w);
   env.damage(files[1], 20);
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(400));
 }
 
-TEST_F(RecoveryTest, ADamagedCheckpointIsReplacedByAnOlderOneAndTheRecords) {
+TEST_F(RecoveryTest, DamagedCheckpointFallsBackToOlderCheckpointAndRecords) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 8);
   ASSERT_TRUE(w.open());
@@ -229,18 +231,18 @@ TEST_F(RecoveryTest, ADamagedCheckpointIsReplacedByAnOlderOneAndTheRecords) {
   ASSERT_TRUE(w.checkpoint());
   kill(w);
   env.damage(std::string(kDirectory) + "/" + checkpoint_name(40), 300);
-  // Without records that reach as far it is damage.
+  // Recovery fails if no records remain to bring the older checkpoint up to date.
   for (const auto& name : segments()) ASSERT_TRUE(env.remove_file(name));
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
 }
 
-TEST_F(RecoveryTest, ARecordThatDoesNotFitIsDamageAndIsNotHalfApplied) {
+TEST_F(RecoveryTest, InapplicableRecordIsDamageAndIsNotPartiallyApplied) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 9);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());
-  // A record whose first change fits and whose second does not: no daemon writes it.
+  // The first change is valid and the second is not. The daemon never writes such a record.
   Change changes[2];
   changes[0].path = "/";
   changes[0].value = "half";
@@ -257,7 +259,7 @@ TEST_F(RecoveryTest, ARecordThatDoesNotFitIsDamageAndIsNotHalfApplied) {
   EXPECT_EQ(w.world->tree.state_hash(), w.hash_at(10));
 }
 
-TEST_F(RecoveryTest, PreparedSegmentsAndTemporaryFilesAreClearedAway) {
+TEST_F(RecoveryTest, RemovesPreparedSegmentsAndTemporaryFiles) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 10);
   fill(w, 5);
@@ -271,12 +273,12 @@ TEST_F(RecoveryTest, PreparedSegmentsAndTemporaryFilesAreClearedAway) {
   const auto names = env.names();
   EXPECT_EQ(std::count(names.begin(), names.end(), std::string(kDirectory) + "/" + segment_name(9)),
             0);
-  EXPECT_EQ(names.size(), 3U) << "old segment, new segment, the file that is not ours";
+  EXPECT_EQ(names.size(), 3U) << "expected the old segment, the new segment and the unrelated file";
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_FALSE(w.report.half_checkpoint);
 }
 
-TEST_F(RecoveryTest, OtherSegmentVersionsAreRefusedAndLeftUnchanged) {
+TEST_F(RecoveryTest, OtherSegmentVersionsAreRejectedAndLeftUnchanged) {
   Workload w(env, small_options(Durability::kProcess), 11);
   fill(w, 5);
   const auto files = segments();
@@ -294,14 +296,14 @@ TEST_F(RecoveryTest, OtherSegmentVersionsAreRefusedAndLeftUnchanged) {
   }
 }
 
-TEST_F(RecoveryTest, ANewerFormatIsLeftAlone) {
+TEST_F(RecoveryTest, SkipsUnknownRecordTypeOnlyIfMarkedSkippable) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 11);
   fill(w, 5);
   const std::string file = segments().front();
   SegmentIdentity identity;
   ASSERT_EQ(decode_identity(env.contents(file), identity), HeaderState::kGood);
-  // A record of a type this version does not know, first with the may-skip bit, then without.
+  // Append a record of an unknown type, first with the may-skip flag and then without it.
   for (const bool skip : {true, false}) {
     std::string bytes = env.contents(file);
     const auto end = decode_published(bytes);
@@ -328,7 +330,7 @@ TEST_F(RecoveryTest, ANewerFormatIsLeftAlone) {
   }
 }
 
-TEST_F(RecoveryTest, AFullOrReadOnlyDiskAtTheStartOpensFailingAndResumes) {
+TEST_F(RecoveryTest, OpensAsFailingOnFullOrReadOnlyDiskAndResumes) {
   for (const Durability durability : {Durability::kProcess, Durability::kDisk}) {
     for (const bool mapped : {true, false}) {
       for (const int code : {ENOSPC, EROFS}) {
@@ -358,12 +360,12 @@ TEST_F(RecoveryTest, AFullOrReadOnlyDiskAtTheStartOpensFailingAndResumes) {
   }
 }
 
-TEST_F(RecoveryTest, AStateRecordThatDoesNotFitIsDamageAndTheStateBeforeItIsServed) {
+TEST_F(RecoveryTest, InapplicableStateRecordIsDamageAndEarlierStateIsServed) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 4);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(w.commit());
-  ASSERT_TRUE(w.journal->append(StateRecord{31, 0, DomainGone{4000}}));  // nobody knows it
+  ASSERT_TRUE(w.journal->append(StateRecord{31, 0, DomainGone{4000}}));  // unknown domain
   kill(w);
   ASSERT_FALSE(w.open());
   EXPECT_EQ(w.error.kind, JournalError::Kind::kDamaged);
@@ -373,23 +375,24 @@ TEST_F(RecoveryTest, AStateRecordThatDoesNotFitIsDamageAndTheStateBeforeItIsServ
   EXPECT_TRUE(w.system_is_as_recorded());
 }
 
-// A checkpoint is due after so many starts: while history kept their segments each start wrote one.
-TEST_F(RecoveryTest, Bug_SegmentsThatACheckpointCoversAreNotCounted) {
+// Regression test: a checkpoint is due after a number of restarts, measured by counting segments.
+// While the history retained those segments, every restart wrote another checkpoint.
+TEST_F(RecoveryTest, Bug_SegmentsCoveredByCheckpointAreNotCounted) {
   Workload w(env, small_options(Durability::kDisk), 5);
   for (std::size_t starts = 0; starts < 4; ++starts) {
-    fill(w, 8);  // two batches: the next segment takes the last one over
+    fill(w, 8);  // two batches, because the next segment carries over the last one
     EXPECT_EQ(w.report.segments, starts);
   }
   ASSERT_TRUE(w.open());
   EXPECT_EQ(w.report.segments, 4U);
   ASSERT_TRUE(w.checkpoint());
   kill(w);
-  ASSERT_GE(segments().size(), 4U) << "history has none of it";
+  ASSERT_GE(segments().size(), 4U) << "the history has not consumed any segment";
   ASSERT_TRUE(w.open());
   EXPECT_LE(w.report.segments, 1U);
 }
 
-TEST_F(RecoveryTest, AfterRebootEmptyDropsTheStateBesideTheTreeToo) {
+TEST_F(RecoveryTest, ResetOnRebootAlsoDropsSystemState) {
   Workload w(env, small_options(Durability::kDisk), 5);
   fill(w, 40);
   ASSERT_TRUE(w.open());
@@ -399,13 +402,13 @@ TEST_F(RecoveryTest, AfterRebootEmptyDropsTheStateBesideTheTreeToo) {
   env.power_cut();
   w.options.boot_id = kOtherBoot;
   ASSERT_TRUE(w.open()) << w.error.message;
-  EXPECT_TRUE(w.system_is_as_recorded()) << "keep";
+  EXPECT_TRUE(w.system_is_as_recorded()) << "the state should be restored";
   kill(w);
   w.options.boot_id = kBoot;
   w.options.keep_after_reboot = false;
   ASSERT_TRUE(w.open()) << w.error.message;
   EXPECT_EQ(w.system, SystemState{});
-  EXPECT_GT(w.report.last_connection, 0U) << "connection ids go on";
+  EXPECT_GT(w.report.last_connection, 0U) << "connection IDs must not be reused";
 }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// What recovery says of the newest records, whose effects the last run may not have made known.
+// Tests ReplayHook, through which recovery reports the newest records. The previous daemon may have
+// exited before it sent their replies and watch events.
 #include <map>
 
 #include "tests/store/journal/recovery_fixture.hh"
@@ -6,7 +7,7 @@
 namespace vxs::store::test {
 namespace {
 
-/// What a hook was told.
+/// The arguments of one call to the hook.
 struct Told {
   Seq seq = 0;
   bool commit = false;
@@ -16,7 +17,7 @@ struct Told {
   friend bool operator==(const Told&, const Told&) = default;
 };
 
-/// What of the records above `from` a hook has to be told.
+/// Returns the hook calls expected for the records in (from, last].
 std::vector<Told> expected_of(const Workload& w, Seq from, Seq last) {
   std::vector<Told> out;
   for (Seq seq = from + 1; seq <= last; ++seq) {
@@ -38,7 +39,7 @@ void ask(Workload& w, Seq from, std::vector<Told>& told) {
   };
 }
 
-/// The newest request of each connection among records above `from`.
+/// Returns the sequence number of each connection's newest request in (from, last].
 std::map<ConnectionId, Seq> newest_requests(const Workload& w, Seq from, Seq last) {
   std::map<ConnectionId, Seq> out;
   for (const auto& [seq, request] : w.requests) {
@@ -50,14 +51,15 @@ std::map<ConnectionId, Seq> newest_requests(const Workload& w, Seq from, Seq las
 
 class ReplayHookTest : public RecoveryTest {
  protected:
-  /// Opens asking for what is above each of some Seqs and compares with what was appended.
+  /// Recovers with several values of ReplayHook::from and compares the hook calls with the appended
+  /// records.
   void expect_told(Workload& w, Seq last) {
     for (const Seq from : {Seq{0}, Seq{1}, last / 2, last - 1, last, last + 7}) {
       std::vector<Told> told;
       ask(w, from, told);
       ASSERT_TRUE(w.open()) << w.error.message;
       ASSERT_EQ(w.journal->last_seq(), last);
-      EXPECT_EQ(told, expected_of(w, from, last)) << "above " << from;
+      EXPECT_EQ(told, expected_of(w, from, last)) << "after sequence number " << from;
       std::map<ConnectionId, Seq> requests;
       const auto& kinds = w.kinds;
       for (const auto& [connection, done] : w.report.carried_out) {
@@ -66,13 +68,13 @@ class ReplayHookTest : public RecoveryTest {
         EXPECT_EQ(done.conflict, kinds.at(done.seq) == 1);
         EXPECT_EQ(done.tx_id, kinds.at(done.seq) == 0 ? 1U : kinds.at(done.seq) == 1 ? 8U : 0U);
       }
-      EXPECT_EQ(requests, newest_requests(w, from, last)) << "above " << from;
+      EXPECT_EQ(requests, newest_requests(w, from, last)) << "after sequence number " << from;
       kill(w);
     }
   }
 };
 
-TEST_F(ReplayHookTest, TellsEachRecordAboveASeqWithTheTreesAroundItAndTheRequestsCarriedOut) {
+TEST_F(ReplayHookTest, ReportsRecordsWithTreesAndExecutedRequests) {
   for (const bool mapped : {true, false}) {
     env = FaultEnv(21);
     env.set_memory_file_system(mapped);
@@ -82,7 +84,7 @@ TEST_F(ReplayHookTest, TellsEachRecordAboveASeqWithTheTreesAroundItAndTheRequest
   }
 }
 
-TEST_F(ReplayHookTest, WhoDoesNotAskIsToldNothing) {
+TEST_F(ReplayHookTest, ReportsNothingUnlessRequested) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 19);
   fill(w, 40);
@@ -91,7 +93,7 @@ TEST_F(ReplayHookTest, WhoDoesNotAskIsToldNothing) {
   EXPECT_TRUE(w.report.carried_out.empty());
 }
 
-TEST_F(ReplayHookTest, ATornTailIsNotTold) {
+TEST_F(ReplayHookTest, DoesNotReportTornTail) {
   Workload w(env, small_options(Durability::kDisk), 14);
   fill(w, 60);
   for (const auto& file : segments()) {
@@ -101,7 +103,7 @@ TEST_F(ReplayHookTest, ATornTailIsNotTold) {
   expect_told(w, 57);
 }
 
-TEST_F(ReplayHookTest, WhatTheCheckpointCoversIsNotToldAndTheReportShowsIt) {
+TEST_F(ReplayHookTest, DoesNotReportRecordsCoveredByCheckpoint) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 15);
   ASSERT_TRUE(w.open());
@@ -121,7 +123,7 @@ TEST_F(ReplayHookTest, WhatTheCheckpointCoversIsNotToldAndTheReportShowsIt) {
   for (const auto& [connection, done] : w.report.carried_out) EXPECT_GT(done.seq, 30U);
 }
 
-TEST_F(ReplayHookTest, ARecordThatDoesNotFitIsNotToldAndThoseBeforeItOnce) {
+TEST_F(ReplayHookTest, SkipsInapplicableRecordAndReportsEarlierOnesOnce) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 16);
   ASSERT_TRUE(w.open());
@@ -144,7 +146,7 @@ TEST_F(ReplayHookTest, ARecordThatDoesNotFitIsNotToldAndThoseBeforeItOnce) {
   EXPECT_FALSE(w.report.carried_out.contains(99));
 }
 
-TEST_F(ReplayHookTest, StateOfAnotherBootThatIsNotWantedIsNotTold) {
+TEST_F(ReplayHookTest, DoesNotReportDiscardedStateFromAnotherBoot) {
   Workload w(env, small_options(Durability::kDisk), 17);
   fill(w, 40);
   w.options.boot_id = kOtherBoot;
@@ -156,7 +158,7 @@ TEST_F(ReplayHookTest, StateOfAnotherBootThatIsNotWantedIsNotTold) {
   EXPECT_TRUE(w.report.carried_out.empty());
 }
 
-TEST_F(ReplayHookTest, SaysWhetherADomainHadARingBefore) {
+TEST_F(ReplayHookTest, ReportsWhetherDomainWasAlreadyIntroduced) {
   env.set_memory_file_system(true);
   Workload w(env, small_options(Durability::kProcess), 18);
   ASSERT_TRUE(w.open());

@@ -21,8 +21,9 @@ std::uint16_t type_of(const Record& record) {
   return static_cast<std::uint16_t>(RecordEncoder::type_of(record));
 }
 
-/// Parses with the generated parser, compares the time, serializes again: the bytes have to be
-/// those of the encoder, which proves every field's number, type and presence.
+/// Parses `bytes` with the generated protobuf parser, checks the common fields, and serialises the
+/// message again. The result must equal the encoder's output, which verifies the number, type and
+/// presence of every field.
 template <typename Message>
 void expect_canonical(Message& message, const StateRecord& record, const std::string& bytes) {
   ASSERT_TRUE(message.ParseFromString(bytes));
@@ -32,7 +33,7 @@ void expect_canonical(Message& message, const StateRecord& record, const std::st
   EXPECT_EQ(message.SerializeAsString(), bytes);
 }
 
-/// Holds the fields of the generated message against the change.
+/// Visitor that compares the fields of the generated protobuf message with the change.
 struct SameInProtobuf {
   const StateRecord& record;
   const std::string& bytes;
@@ -127,7 +128,7 @@ struct SameInProtobuf {
   }
 };
 
-TEST(StateCodec, TheGeneratedParserReadsEveryChangeBackEqual) {
+TEST(StateCodec, EveryChangeRoundTripsThroughProtobuf) {
   std::mt19937_64 random(1);
   OwnedStateChange made;
   for (int round = 0; round < kRounds; ++round) {
@@ -140,7 +141,7 @@ TEST(StateCodec, TheGeneratedParserReadsEveryChangeBackEqual) {
   }
 }
 
-TEST(StateCodec, TheDecoderReadsEveryChangeBackEqual) {
+TEST(StateCodec, EveryChangeRoundTripsThroughDecoder) {
   std::mt19937_64 random(2);
   PermTable table;
   RecordDecoder decoder(table);
@@ -161,8 +162,8 @@ TEST(StateCodec, TheDecoderReadsEveryChangeBackEqual) {
   }
 }
 
-// The golden bytes of docs/journal.md.
-TEST(StateCodec, AWatchHasTheseBytes) {
+// Checks the example bytes in docs/journal.md.
+TEST(StateCodec, WatchMatchesGoldenBytes) {
   const StateRecord record{
       9, 1000,
       WatchAdded{.connection = 3, .path = "/a", .token = "t", .depth = 0, .relative = false}};
@@ -170,17 +171,17 @@ TEST(StateCodec, AWatchHasTheseBytes) {
   EXPECT_EQ(type_of(record), 10);
 }
 
-TEST(StateCodec, TheRequestStandsAfterTheChange) {
+TEST(StateCodec, RequestIsEncodedAfterChange) {
   const StateRecord record{9, 0, DomainGone{7}, {3, 300}};
   EXPECT_EQ(encode(record), std::string("\x10\x07\x60\x03\x68\xac\x02"));
   PermTable table;
   RecordDecoder decoder(table);
-  const auto old = decoder.decode(9, 32, "\x10\x07");  // as every journal before had it
+  const auto old = decoder.decode(9, 32, "\x10\x07");  // older journals have no request fields
   ASSERT_TRUE(old.has_value());
   EXPECT_EQ(std::get<StateRecord>(**old).request, RequestId{});
 }
 
-TEST(StateCodec, RefusesToEncodeWhatItCouldNotReadBack) {
+TEST(StateCodec, EncoderRejectsInvalidChanges) {
   RecordEncoder encoder;
   std::size_t size = 0;
   const std::string_view nul("/a\0b", 4);
@@ -191,7 +192,7 @@ TEST(StateCodec, RefusesToEncodeWhatItCouldNotReadBack) {
   EXPECT_TRUE(encoder.measure(StateRecord{1, 0, WatchRemoved{.path = "/"}}, size));
 }
 
-TEST(StateCodec, RefusesNumbersThatAreTooLarge) {
+TEST(StateCodec, RejectsOutOfRangeValues) {
   PermTable table;
   RecordDecoder decoder(table);
   const std::string big_domid("\x10\x80\x80\x04", 4);           // field 2: 0x10000
@@ -203,11 +204,11 @@ TEST(StateCodec, RefusesNumbersThatAreTooLarge) {
   EXPECT_FALSE(decoder.decode(1, 41, big_number).has_value());
   EXPECT_FALSE(decoder.decode(1, 34, big_number).has_value());
   EXPECT_FALSE(decoder.decode(1, 30, std::string("\x22\x0f") + std::string(15, 'h')).has_value())
-      << "a handle of 15 bytes";
+      << "a domain handle must be 16 bytes long";
   EXPECT_TRUE(decoder.decode(1, 30, std::string("\x22\x10") + std::string(16, 'h')).has_value());
 }
 
-TEST(StateCodec, SurvivesEveryCutAndEveryFlippedByte) {
+TEST(StateCodec, SurvivesTruncationAndBitFlips) {
   std::mt19937_64 random(3);
   PermTable table;
   RecordDecoder decoder(table);

@@ -23,13 +23,13 @@ INSTANTIATE_TEST_SUITE_P(Policies, TailModes,
                                            kQuorum),
                          name_of);
 
-// Those that an earlier run leaves something of.
+// The modes whose records survive a restart.
 class LastingTails : public TailModes {};
 INSTANTIATE_TEST_SUITE_P(Policies, LastingTails,
                          ::testing::Values(kProcessMapped, kProcessWritten, kDisk, kQuorum),
                          name_of);
 
-// Applies what a tail delivers to a tree of its own.
+// Applies the records from a tail to a separate tree.
 struct Follower {
   JournalTail::Next step(JournalTail& tail) {
     return tail.next([this](const Record& record) {
@@ -45,7 +45,7 @@ struct Follower {
   Seq last = 0;
 };
 
-TEST_P(TailModes, FollowsTheWriterFromAnotherThreadThroughAllSegments) {
+TEST_P(TailModes, FollowsWriterAcrossSegmentsFromAnotherThread) {
   Workload w(env, small_options(GetParam().durability), 1);
   ASSERT_TRUE(w.open());
   std::atomic<Seq> goal{0};
@@ -56,7 +56,7 @@ TEST_P(TailModes, FollowsTheWriterFromAnotherThreadThroughAllSegments) {
       const Seq before = follower.last;
       const auto next = follower.step(*tail);
       if (next == JournalTail::Next::kLost) {
-        ADD_FAILURE() << "lost after " << before;
+        ADD_FAILURE() << "the tail lost records after sequence number " << before;
         return;
       }
       if (next == JournalTail::Next::kEnd) {
@@ -83,7 +83,7 @@ TEST_P(TailModes, FollowsTheWriterFromAnotherThreadThroughAllSegments) {
   EXPECT_EQ(follower.world.tree.state_hash(), w.hash_at(1500));
 }
 
-TEST_P(TailModes, DeliversNothingThatIsNotSafe) {
+TEST_P(TailModes, DeliversOnlyDurableRecords) {
   Workload w(env, small_options(GetParam().durability), 2);
   ASSERT_TRUE(w.open());
   Follower follower;
@@ -99,9 +99,10 @@ TEST_P(TailModes, DeliversNothingThatIsNotSafe) {
   EXPECT_EQ(follower.step(*tail), JournalTail::Next::kEnd);
 }
 
-// A batch's trailer, seen before the next batch was written behind it, was taken for a frame, and
-// some of its checksum for the length: up to 256 MiB were allocated for it, and kept.
-TEST_P(TailModes, Bug_TheEndOfABatchIsNoFrame) {
+// Regression test: a batch trailer that was read before the next batch had been written was parsed
+// as a frame, with part of its checksum as the length. The tail allocated and retained up to 256
+// MiB for that frame.
+TEST_P(TailModes, Bug_BatchTrailerIsNotParsedAsFrame) {
   Workload w(env, small_options(GetParam().durability), 3);
   ASSERT_TRUE(w.open());
   Follower follower;
@@ -116,7 +117,7 @@ TEST_P(TailModes, Bug_TheEndOfABatchIsNoFrame) {
   EXPECT_LE(env.largest_read(), std::size_t{1} << 20);
 }
 
-TEST_P(LastingTails, ReadsWhatEarlierRunsLeft) {
+TEST_P(LastingTails, ReadsRecordsFromEarlierRuns) {
   Workload w(env, small_options(GetParam().durability), 3);
   for (int run = 0; run < 4; ++run) {
     ASSERT_TRUE(w.open()) << w.error.message;
@@ -138,7 +139,7 @@ TEST_P(LastingTails, ReadsWhatEarlierRunsLeft) {
   while (follower.step(*tail) == JournalTail::Next::kRecord) continue;
   EXPECT_EQ(follower.last, 480U);
   EXPECT_EQ(follower.world.tree.state_hash(), w.hash_at(480));
-  // And from the middle.
+  // A tail can also start in the middle.
   Seq first = 0;
   World world;
   const auto later = open_tail(env, *w.journal, world.perms, 250);
@@ -147,7 +148,7 @@ TEST_P(LastingTails, ReadsWhatEarlierRunsLeft) {
   EXPECT_EQ(first, 250U);
 }
 
-TEST_P(TailModes, SaysLostWhenItsSegmentIsGone) {
+TEST_P(TailModes, ReturnsLostWhenSegmentIsDeleted) {
   Workload w(env, small_options(GetParam().durability), 4);
   ASSERT_TRUE(w.open());
   World world;
@@ -162,7 +163,7 @@ TEST_P(TailModes, SaysLostWhenItsSegmentIsGone) {
   EXPECT_EQ(fresh->next([](const Record&) {}), JournalTail::Next::kEnd);
 }
 
-TEST_P(TailModes, OutlivesTheJournal) {
+TEST_P(TailModes, OutlivesJournal) {
   Workload w(env, small_options(GetParam().durability), 5);
   ASSERT_TRUE(w.open());
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(w.commit());

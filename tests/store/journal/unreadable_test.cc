@@ -1,4 +1,4 @@
-// Sectors that the disk cannot read any more: the same as a flipped bit in them.
+// Tests that recovery treats an unreadable sector like a corrupt one.
 #include <gtest/gtest.h>
 
 #include "tests/store/journal/recovery_fixture.hh"
@@ -8,7 +8,7 @@ namespace {
 
 class Unreadable : public RecoveryTest {};
 
-TEST_F(Unreadable, Bug_ASectorOfTheNewestCheckpointCostsNothing) {
+TEST_F(Unreadable, Bug_BadSectorInNewestCheckpointLosesNoRecords) {
   for (const std::uint64_t at : {0U, 300U, 700U}) {
     SCOPED_TRACE(at);
     env = FaultEnv(at + 1);
@@ -30,8 +30,9 @@ TEST_F(Unreadable, Bug_ASectorOfTheNewestCheckpointCostsNothing) {
   }
 }
 
-// Wherever it lies, a start says and serves what it does after a flipped bit there.
-TEST_F(Unreadable, Bug_ASectorOfASegmentIsDamageWhereAFlippedBitIs) {
+// Wherever the sector is, recovery must report the same damage and recover the same records as it
+// does for corrupt data at that position.
+TEST_F(Unreadable, Bug_BadSectorInSegmentIsTreatedAsCorruption) {
   for (const Durability durability : {Durability::kProcess, Durability::kDisk}) {
     for (const std::uint64_t page : {0U, 1U, 2U, 3U}) {
       SCOPED_TRACE(std::to_string(static_cast<int>(durability)) + ", page " + std::to_string(page));

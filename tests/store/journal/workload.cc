@@ -96,7 +96,7 @@ Change Workload::random_change(std::vector<std::string>& strings, std::size_t va
 }
 
 void Workload::note_tree(Seq seq) {
-  trees.erase(seq);  // an assignment would let the world go before its tree
+  trees.erase(seq);  // assignment would destroy the TestStore before its tree
   trees.emplace(seq, Version{world, world->tree});
 }
 
@@ -110,7 +110,7 @@ bool Workload::commit_state(Seq seq) {
   make_fitting_change(random, system, made);
   if (!journal->append(StateRecord{seq, 11, made.change, note_request(seq, 1 + seq % 50, 3)}))
     return false;
-  if (!system.apply(made.change)) std::abort();  // the generator's error
+  if (!system.apply(made.change)) std::abort();  // bug in the generator
   note_tree(seq);
   systems[seq] = std::make_shared<SystemState>(system);
   note_safe();
@@ -123,7 +123,7 @@ bool Workload::commit(std::size_t changes, std::size_t value_bytes) {
   const Seq seq = journal->last_seq() + 1;
   std::vector<std::string> strings;
   std::vector<Change> steps;
-  strings.reserve(2 * changes + 2);  // views point into them
+  strings.reserve(2 * changes + 2);  // the changes hold views into these strings
   Record record;
   const auto dice = random() % 20;
   if (dice >= 15) return commit_state(seq);
@@ -189,7 +189,7 @@ bool Workload::flush() {
   if (flushed) return true;
   ++losses;
   options.lost = LostRecords{.start = report.starts + 1, .safe_seq = journal->safe_seq()};
-  if (!open()) std::abort();  // a state can be read however sick the disk is
+  if (!open()) std::abort();  // recovery must work even on a failing disk
   return false;
 }
 
@@ -229,7 +229,7 @@ std::string encode(const Record& record) {
   std::string out(size + 8, '\x5a');
   encoder.write(record, out.data());
   if (out.substr(size) != std::string(8, '\x5a')) {
-    throw std::logic_error("the encoder wrote beyond what it measured");
+    throw std::logic_error("the encoder wrote more bytes than it measured");
   }
   out.resize(size);
   return out;

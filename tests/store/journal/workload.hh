@@ -1,4 +1,5 @@
-// A store with its journal, driven at random, that remembers what it was promised.
+// A random workload for journal tests. It records the expected state after every record, so that
+// tests can verify the result of recovery.
 #pragma once
 
 #include <cstdint>
@@ -19,10 +20,10 @@ inline constexpr const char* kDirectory = "/journal";
 inline constexpr const char* kBoot = "0a1b2c3d-0000-4000-8000-000000000001";
 inline constexpr const char* kOtherBoot = "0a1b2c3d-0000-4000-8000-000000000002";
 
-/// Small segments, so that a test crosses many of their borders.
+/// Returns options with small segments, so that a test crosses many segment boundaries.
 [[nodiscard]] JournalOptions small_options(Durability durability);
 
-/// A tree with what it needs to live.
+/// A tree together with the permission table and statistics that must outlive it.
 struct World {
   World();
   PermTable perms;
@@ -33,48 +34,52 @@ struct World {
 
 [[nodiscard]] PermRef make_perms(PermTable& table, DomId owner, DomId reader);
 
-/// The one that runs: a tree and a journal in step, as the daemon keeps them.
+/// Keeps a tree and a journal in step, as the daemon does.
 class Workload {
  public:
   Workload(Env& env, JournalOptions options, std::uint64_t seed);
 
-  /// Opens the journal on a new World and replays. False: `error` says why.
+  /// Opens the journal and replays it into a new TestStore. On failure, sets `error` and returns
+  /// false.
   [[nodiscard]] bool open();
-  /// A random valid commit of 1..`changes` changes (a conflict or start record now and then).
-  /// False: the journal refused it, and the tree is as before.
+  /// Appends a random valid commit with up to `changes` changes, or occasionally a conflict, start
+  /// or state record. Returns false and leaves the tree unchanged if the journal rejects the
+  /// record.
   bool commit(std::size_t changes = 3, std::size_t value_bytes = 20);
-  /// False: records were lost. Then it goes on as the next start would, from what is safe.
+  /// Flushes the journal. If records were lost, reopens the journal at the last durable record, as
+  /// a restarted daemon would, and returns false.
   bool flush();
-  /// kDisk: waits until all is safe, or some is lost. kQuorum: the quorum has all. True if all is
-  /// safe.
+  /// Flushes and waits until all records are durable. With kQuorum, marks all records as
+  /// replicated. Returns false if records were lost.
   bool wait_safe();
-  /// A probe that is to succeed. kDisk: asks until it does, because probe() waits only a tenth of a
-  /// second for the sync thread.
+  /// Probes the journal in the expectation that it recovers. With kDisk, retries until the probe
+  /// succeeds, because probe() waits only 100 ms for the sync thread.
   [[nodiscard]] bool resumes();
-  /// Writes a checkpoint of tree and system now, tells the journal.
+  /// Writes a checkpoint of the current tree and system state, and notifies the journal.
   bool checkpoint();
-  /// `system` is what it was when the journal's last record was appended.
+  /// Returns true if `system` equals the state saved when the journal's last record was appended.
   [[nodiscard]] bool system_is_as_recorded() const {
     return system == *systems.at(journal->last_seq());
   }
-  /// Destroys the journal as a kill would leave it: env must be frozen or dead already.
+  /// Destroys the journal. To simulate a kill, freeze `env` or cut its power first.
   void drop() { journal.reset(); }
 
-  /// state_hash of the tree after this Seq.
+  /// Returns the tree's state hash after record `seq`.
   [[nodiscard]] std::uint64_t hash_at(Seq seq) const { return trees.at(seq).tree.state_hash(); }
 
   struct Version {
-    std::shared_ptr<World> world;  ///< what `tree` needs to live
+    std::shared_ptr<World> world;  ///< must outlive `tree`
     Tree tree;
   };
-  /// The tree after each Seq as appended last (lost ones are overwritten).
+  /// The tree after each record. If a lost record's sequence number is reused, its entry is
+  /// replaced.
   std::map<Seq, Version> trees;
-  /// The same of the state beside the tree.
+  /// The system state after each record.
   std::map<Seq, std::shared_ptr<const SystemState>> systems;
-  /// The request each record said it carried out, if it named one.
+  /// The request that each record executed, if any.
   std::map<Seq, RequestId> requests;
-  std::map<Seq, std::size_t> kinds;  ///< index into Record
-  Seq promised = 0;                  ///< highest safe_seq seen
+  std::map<Seq, std::size_t> kinds;  ///< each record's index in the Record variant
+  Seq promised = 0;                  ///< highest durable sequence number observed
 
   Env& env;
   JournalOptions options;
@@ -84,12 +89,13 @@ class Workload {
   std::unique_ptr<Journal> journal;
   RecoveryReport report;
   JournalError error;
-  ReplayHook replay;  ///< for open()
-  int losses = 0;     ///< how often flush() was false
+  ReplayHook replay;  ///< passed to open_journal()
+  int losses = 0;     ///< number of times that flush() returned false
 
  private:
   [[nodiscard]] bool commit_state(Seq seq);
-  /// Notes what the record names. Ordinals of a connection rise, as the daemon counts them.
+  /// Saves the record's kind and returns a request ID for it. Ordinals increase within a
+  /// connection, as they do in the daemon.
   RequestId note_request(Seq seq, ConnectionId connection, std::size_t kind);
   void note_tree(Seq seq);
   void note_safe();
@@ -97,7 +103,8 @@ class Workload {
   [[nodiscard]] std::string random_node();
 };
 
-/// A record's payload. Throws if it cannot be encoded, or the encoder wrote more than it measured.
+/// Returns a record's encoded payload. Throws if the record cannot be encoded or if the encoder
+/// writes more bytes than it measured.
 [[nodiscard]] std::string encode(const Record& record);
 
 }  // namespace vxs::store::test

@@ -10,7 +10,8 @@ namespace {
 
 using testing::ElementsAre;
 
-/// The records' names, one after the other.
+/// Returns a label for each record in the stream, in order: the path for a node or watch, and
+/// otherwise the record type.
 std::vector<std::string> names_in(const std::string& stream) {
   std::vector<std::string> names;
   auto reader = wire::StreamReader::open(stream);
@@ -25,7 +26,7 @@ std::vector<std::string> names_in(const std::string& stream) {
     if (std::holds_alternative<wire::Domain>(*record)) names.emplace_back("domain");
     if (std::holds_alternative<wire::End>(*record)) return names;
   }
-  ADD_FAILURE() << "no whole stream";
+  ADD_FAILURE() << "incomplete stream";
   return names;
 }
 
@@ -36,7 +37,7 @@ void add_ring(State& state, DomId domid, ConnectionId id) {
   domain.connection = id;
 }
 
-TEST(ExportTest, H8_RecordsComeInTheOrderOfTheStockDaemon) {
+TEST(ExportTest, H8_RecordOrderMatchesStockDaemon) {
   State state;
   add_ring(state, 5, 3);
   auto& watches = state.system.connections[3].watches;
@@ -58,7 +59,7 @@ TEST(ExportTest, H8_RecordsComeInTheOrderOfTheStockDaemon) {
                           "/b/c", "/a", "@releaseDomain", "@introduceDomain", "domain"));
 }
 
-TEST(ExportTest, H9_TheOwnRingIsThereOnceAndFirst) {
+TEST(ExportTest, H9_ControlDomainRingIsExportedOnceAndFirst) {
   State state;
   std::string without;
   ASSERT_TRUE(export_to(without, state, {}, wire::Version::k1));
@@ -72,7 +73,7 @@ TEST(ExportTest, H9_TheOwnRingIsThereOnceAndFirst) {
                                           "@introduceDomain", "domain"));
 }
 
-TEST(ExportTest, H10_PermissionsOfFormerLivesAreStale) {
+TEST(ExportTest, H10_PermissionsOfPreviousInstancesAreStale) {
   State state;
   state.system.domains[5].incarnation = 8;
   state.node("/a", "",
@@ -98,8 +99,8 @@ TEST(ExportTest, H10_PermissionsOfFormerLivesAreStale) {
   EXPECT_THAT(stale, ElementsAre(false, true, true, true, false, false));
 }
 
-// The C daemon ends itself over such a record.
-TEST(ExportTest, H10_ADomainThatNothingNamesIsLostAndSaidSo) {
+// C xenstored exits if it reads a domain record for a domain that has no ring and owns no node.
+TEST(ExportTest, H10_UnreferencedDomainIsReportedAsLost) {
   State state;
   state.system.domains[5].quotas["nodes"] = 7;
   state.system.domains[6];
@@ -113,7 +114,7 @@ TEST(ExportTest, H10_ADomainThatNothingNamesIsLostAndSaidSo) {
   EXPECT_EQ(exported->domains, 0U);
 }
 
-TEST(ExportTest, WatchesOfConnectionsThatDoNotGoAreLostAndSaidSo) {
+TEST(ExportTest, WatchesOfOmittedConnectionsAreReportedAsLost) {
   State state;
   state.system.connections[9].watches.add({.connection = 9, .path = "/a\n", .token = "t"});
   std::string stream;
@@ -124,7 +125,7 @@ TEST(ExportTest, WatchesOfConnectionsThatDoNotGoAreLostAndSaidSo) {
             "connection 9: the watch on /a\\n (token t) is lost with its connection");
 }
 
-TEST(ExportTest, H10_AValueThatNoRecordHoldsEndsTheExport) {
+TEST(ExportTest, H10_OversizedValueFailsExport) {
   State state;
   state.node("/a", std::string(65536, 'x'), {{.domid = 0}});
   std::string stream;

@@ -16,7 +16,7 @@ using testing::HasSubstr;
 constexpr std::array kOwned{wire::NodePerm{.domid = 0}};
 constexpr std::array kOfFive{wire::NodePerm{.domid = 5}};
 
-/// A whole stream of these records.
+/// Returns a complete stream that contains `records`.
 std::string stream_of(const std::vector<wire::Record>& records,
                       wire::Version version = wire::Version::k2) {
   std::string out;
@@ -49,7 +49,7 @@ std::vector<std::string> notes_about(const std::vector<wire::Record>& records) {
   return imported ? imported->notes : std::vector<std::string>();
 }
 
-TEST(ImportTest, H8_WhatNeedsAnotherRecordComesAfterIt) {
+TEST(ImportTest, H8_RejectsRecordBeforeItsDependency) {
   EXPECT_THAT(complaint_about({ring(1, 5), wire::Watch{.connection = 2, .path = "/a"}}),
               HasSubstr("record 2, byte 48: a watch of connection 2, which is unknown"));
   EXPECT_THAT(complaint_about({node("/a/b")}),
@@ -58,7 +58,7 @@ TEST(ImportTest, H8_WhatNeedsAnotherRecordComesAfterIt) {
               HasSubstr("a node of connection 3, which is unknown"));
 }
 
-TEST(ImportTest, H8_NothingIsThereTwice) {
+TEST(ImportTest, H8_RejectsDuplicateRecords) {
   EXPECT_THAT(complaint_about({wire::Global{}, wire::Global{}}), HasSubstr("second GLOBAL_DATA"));
   EXPECT_THAT(complaint_about({ring(1, 5), ring(1, 6)}), HasSubstr("connection 1 is there twice"));
   EXPECT_THAT(complaint_about({ring(1, 5), ring(2, 5)}), HasSubstr("domain 5 has a second ring"));
@@ -68,14 +68,14 @@ TEST(ImportTest, H8_NothingIsThereTwice) {
               HasSubstr("a second record of domain 5"));
 }
 
-TEST(ImportTest, H9_ReservedDomidsHaveNoRing) {
+TEST(ImportTest, H9_RejectsRingWithReservedDomid) {
   EXPECT_THAT(complaint_about({ring(1, kDomIdSelf)}), HasSubstr("no domain 32752"));
   EXPECT_THAT(complaint_about({wire::Connection{
                   .id = 1, .spec = wire::RingSpec{.domid = 5, .target = 0xffff}}}),
               HasSubstr("no target 65535"));
 }
 
-TEST(ImportTest, H8_WhatIsPassedOverIsSaid) {
+TEST(ImportTest, H8_ReportsSkippedRecords) {
   EXPECT_THAT(notes_about({ring(1, 5), wire::Transaction{.connection = 1, .id = 7},
                            wire::Node{.connection = 1, .path = "/gone"}}),
               ElementsAre("1 open transactions were passed over: they end"));
@@ -90,8 +90,9 @@ TEST(ImportTest, H8_WhatIsPassedOverIsSaid) {
       ElementsAre("domain 5: its target, domain 6, is not in the stream"));
 }
 
-TEST(ImportTest, H11_ADepthThatTheStockDaemonLostIsAnyDepthAndSaid) {
-  // As xenstored 4.22 writes it: 8 bytes, the strings, and 12 counted.
+TEST(ImportTest, H11_MissingWatchDepthIsUnlimitedAndReported) {
+  // xenstored 4.22 writes 8 bytes of fixed fields before the strings, but counts 12 in the record
+  // length.
   std::string stream = stream_of({ring(1, 5)});
   stream.resize(stream.size() - wire::kRecordHeaderBytes);
   stream += std::string("\x08\0\0\0\x18\0\0\0\x01\0\0\0\x05\0\x03\0/abc\0to\0", 24);
@@ -108,7 +109,7 @@ TEST(ImportTest, H11_ADepthThatTheStockDaemonLostIsAnyDepthAndSaid) {
   EXPECT_EQ(watches.find("/abc", "to")->depth, std::nullopt);
 }
 
-TEST(ImportTest, H10_LivesAreNumberedByTheStreamOrByTheImport) {
+TEST(ImportTest, H10_IncarnationComesFromStreamOrIsAssigned) {
   State state;
   const std::array perms{wire::NodePerm{.domid = 5}, wire::NodePerm{.domid = 6},
                          wire::NodePerm{.domid = 7, .stale = true},
@@ -131,8 +132,9 @@ TEST(ImportTest, H10_LivesAreNumberedByTheStreamOrByTheImport) {
   EXPECT_FALSE(state.system.domains.contains(7));
 }
 
-// A ring that comes behind permissions of its domain: both name the same life.
-TEST(ImportTest, H10_ALifeHasOneNumberWhateverTheOrder) {
+// If a domain's ring follows permissions that refer to the domain, both must get the same
+// incarnation.
+TEST(ImportTest, H10_IncarnationIsConsistentInAnyRecordOrder) {
   State state;
   wire::Connection late = ring(1, 5);
   late.unique_id = 77;
@@ -141,9 +143,9 @@ TEST(ImportTest, H10_ALifeHasOneNumberWhateverTheOrder) {
             state.system.domains.at(5).incarnation);
 }
 
-// Bug: a guest named thousands of domains that never were, and each was cleaned up after by itself
-// before a host had its Xenstore again.
-TEST(ImportTest, Bug_H10_ADomainThatOnlyAGuestNamesIsNone) {
+// Regression test: a guest listed thousands of nonexistent domains in its permissions. The daemon
+// cleaned up each one separately before it began to serve requests.
+TEST(ImportTest, Bug_H10_DomainListedOnlyInGuestPermissionsIsNotCreated) {
   State state;
   std::vector<wire::NodePerm> perms{{.domid = 5}};
   for (DomId domid = 6; domid < 1000; ++domid) perms.push_back({.domid = domid});
@@ -159,8 +161,8 @@ TEST(ImportTest, Bug_H10_ADomainThatOnlyAGuestNamesIsNone) {
   EXPECT_EQ(entries[3].incarnation, imported->system.domains.at(8).incarnation);
 }
 
-// Else every stale entry would name it.
-TEST(ImportTest, XSA417_NoUniqueIdMakesStalePermissionsValid) {
+// If kIncarnationStale became the domain's incarnation, every stale entry would match the domain.
+TEST(ImportTest, XSA417_UniqueIdCannotValidateStalePermissions) {
   State state;
   wire::Connection hostile = ring(1, 5);
   hostile.unique_id = kIncarnationStale;
@@ -170,7 +172,8 @@ TEST(ImportTest, XSA417_NoUniqueIdMakesStalePermissionsValid) {
             state.system.domains.at(5).incarnation);
 }
 
-/// Domain 5 with all the toolstack writes, and what is to be changed.
+/// Returns the records for domain 5 with all the nodes that the toolstack writes. Tests modify
+/// individual records.
 std::vector<wire::Record> whole_domain() {
   return {ring(1, 5),
           wire::Watch{.connection = 1, .path = "device", .token = "t"},
@@ -191,7 +194,7 @@ Imported settled(const std::vector<wire::Record>& records) {
   return std::move(*imported);
 }
 
-TEST(OfflineTest, H12_WhatTheStreamDoesNotSayOfADomainIsInItsNodes) {
+TEST(OfflineTest, H12_MissingDomainDetailsAreReadFromNodes) {
   const Imported imported = settled(whole_domain());
   EXPECT_THAT(imported.notes, ElementsAre());
   const auto& domain = imported.system.domains.at(5);
@@ -203,7 +206,7 @@ TEST(OfflineTest, H12_WhatTheStreamDoesNotSayOfADomainIsInItsNodes) {
   EXPECT_EQ(imported.watches, 1U);
 }
 
-TEST(OfflineTest, H12_ARingWithoutKnownPortIsToBeIntroducedAgain) {
+TEST(OfflineTest, H12_RingWithUnknownPortMustBeReintroduced) {
   for (const char* port : {"", "0", "x", "17x", "-1", "99999999999"}) {
     auto records = whole_domain();
     std::get<wire::Node>(records[7]).value = port;
@@ -216,7 +219,7 @@ TEST(OfflineTest, H12_ARingWithoutKnownPortIsToBeIntroducedAgain) {
   }
 }
 
-TEST(OfflineTest, AHandleIsTakenWholeOrNotAtAll) {
+TEST(OfflineTest, IgnoresMalformedHandle) {
   for (const char* vm :
        {"", "/vm/", "/vm/01234567-89ab-cdef-0123-456789abcde",
         "/vm/0123456789abcdef0123456789abcdef", "/vm/x1234567-89ab-cdef-0123-456789abcdef"}) {
@@ -228,7 +231,7 @@ TEST(OfflineTest, AHandleIsTakenWholeOrNotAtAll) {
   }
 }
 
-TEST(OfflineTest, H9_AUniqueIdIsNoReplacementForAHandle) {
+TEST(OfflineTest, H9_UniqueIdDoesNotReplaceHandle) {
   auto records = whole_domain();
   std::get<wire::Connection>(records[0]).unique_id = 77;
   EXPECT_THAT(settled(records).notes, testing::IsEmpty());
@@ -237,7 +240,7 @@ TEST(OfflineTest, H9_AUniqueIdIsNoReplacementForAHandle) {
               ElementsAre(HasSubstr("one that ended, unless Xen tells it unique ids")));
 }
 
-TEST(OfflineTest, H9_ARingWithBytesOnTheirWayRests) {
+TEST(OfflineTest, H9_RingWithInFlightDataIsDisabled) {
   auto records = whole_domain();
   std::get<wire::Connection>(records[0]).input = "half a request";
   const Imported imported = settled(records);
@@ -246,7 +249,7 @@ TEST(OfflineTest, H9_ARingWithBytesOnTheirWayRests) {
   EXPECT_TRUE(imported.system.connections.at(1).watches.empty());
 }
 
-TEST(OfflineTest, SocketsEndWithTheirWatches) {
+TEST(OfflineTest, DropsSocketsAndTheirWatches) {
   auto records = whole_domain();
   records.push_back(wire::Connection{.id = 2, .spec = wire::SocketSpec{.fd = 3}});
   records.push_back(wire::Watch{.connection = 2, .path = "/a", .token = "t"});

@@ -1,4 +1,4 @@
-// Any state to a stream and back.
+// Property tests that export a random state to a stream and import it again.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -15,7 +15,7 @@ Number below(Number bound) {
   return *rc::gen::inRange<Number>(0, bound);
 }
 
-/// A state that a stream of version 2 can carry completely.
+/// A random state that a version 2 stream can represent completely.
 class AnyState {
  public:
   AnyState() {
@@ -97,7 +97,7 @@ class AnyState {
   void add_nodes() {
     state.node("/", coin() ? "root" : "", entries(0));
     std::vector<std::string> paths{""};
-    // Each domain owns one, or nothing in the stream would name it.
+    // Give each domain a node, because the stream omits a domain that nothing refers to.
     for (const auto& [domid, domain] : state.system.domains) {
       paths.push_back("/" + std::to_string(domid));
       state.node(paths.back(), "", entries(domid));
@@ -112,7 +112,7 @@ class AnyState {
   }
 };
 
-RC_GTEST_PROP(StateStream, H8_Version2CarriesEverything, ()) {
+RC_GTEST_PROP(StateStream, H8_Version2PreservesAllState, ()) {
   const AnyState any;
   std::string stream;
   const auto exported = export_to(stream, any.state, any.connections, wire::Version::k2);
@@ -129,12 +129,13 @@ RC_GTEST_PROP(StateStream, H8_Version2CarriesEverything, ()) {
   RC_ASSERT(imported->watches == exported->watches);
 }
 
-RC_GTEST_PROP(StateStream, H8_Version1LosesWhatItSaysItLoses, ()) {
+RC_GTEST_PROP(StateStream, H8_Version1ReportsEveryLoss, ()) {
   const AnyState any;
   std::string stream;
   const auto exported = export_to(stream, any.state, any.connections, wire::Version::k1);
   RC_ASSERT(exported.has_value());
-  // The same state without what was named as lost; quotas are written, for those who read them.
+  // Remove the reported losses from the expected state. Quotas stay: they are still written, for
+  // importers that can read them.
   SystemState expected = any.state.system;
   for (const Loss& loss : exported->losses) {
     switch (loss.kind) {
@@ -169,7 +170,7 @@ RC_GTEST_PROP(StateStream, H8_Version1LosesWhatItSaysItLoses, ()) {
   RC_ASSERT(again.tree.state_hash() == any.state.tree.state_hash());
 }
 
-RC_GTEST_PROP(StateStream, H8_AnyByteMayBeAnotherAndTheTreeStaysOrIsWhole, ()) {
+RC_GTEST_PROP(StateStream, H8_CorruptStreamLeavesTreeUnchangedOrConsistent, ()) {
   const AnyState any;
   std::string stream;
   RC_ASSERT(export_to(stream, any.state, any.connections, wire::Version::k2).has_value());

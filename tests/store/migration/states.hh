@@ -1,4 +1,4 @@
-// A tree to put things into, and a whole stream in one string.
+// Helpers for the migration tests: a test state, and export to and import from a string.
 #pragma once
 
 #include <gtest/gtest.h>
