@@ -9,9 +9,9 @@
 namespace vxs::store {
 namespace {
 
-/// A part that takes more of memory is full.
+/// A part is full once its builder uses this much memory.
 constexpr std::size_t kMostBytes = 8U << 20U;
-/// To read a part takes as long as to read so many commits.
+/// The cost of reading a part, expressed as the equivalent number of commits.
 constexpr std::size_t kCostOfPart = 20;
 
 std::string file_of(const ObjectId& newest) {
@@ -79,7 +79,7 @@ HistoryResult<void> IndexKeeper::write_new() {
   if (auto done = write(new_); !done) return done;
   const ObjectId before = std::exchange(written_, new_.newest().id);
   written_size_ = new_.size();
-  // The new file has all that it had.
+  // The new file contains everything that the previous file did.
   return before.is_null() ? HistoryResult<void>{} : remove(before);
 }
 
@@ -128,7 +128,7 @@ HistoryResult<bool> IndexKeeper::step(std::size_t most) {
 }
 
 HistoryResult<void> IndexKeeper::begin_look() {
-  if (auto done = write_missing(); !done) return done;  // of the look before
+  if (auto done = write_missing(); !done) return done;  // left over from an interrupted scan
   const auto epochs = files_.numbered_refs(std::string(kEpochs));
   if (!epochs) return tl::unexpected(epochs.error());
   for (const Seq epoch : *epochs) {
@@ -163,7 +163,7 @@ HistoryResult<void> IndexKeeper::look_on(std::size_t& most) {
 
 HistoryResult<void> IndexKeeper::index_missing(const ObjectId& id) {
   if (auto read = objects_.read(id, ObjectType::kCommit, scratch_); !read) return read;
-  // Main goes on from there: readers look for a part that it ends.
+  // Main continues from this commit after an epoch, so readers expect a part to end here.
   if (number_trailer(scratch_, "Previous-Epoch") != 0) {
     if (auto done = write_missing(); !done) return done;
   }

@@ -1,5 +1,6 @@
-// Keeps the index (index_part.hh) of all single commits and minutes that main and the epochs lead
-// to. Writes new and missing parts, and removes those that are no longer needed.
+// Maintains the commit index (index_part.hh) for all individual and rollup commits that are
+// reachable from main and the epoch refs. Writes parts for new commits, rebuilds missing parts and
+// deletes unused ones.
 #pragma once
 
 #include <string>
@@ -12,78 +13,83 @@
 
 namespace vxs::store {
 
-/// The index can be had again from the commits, and readers do without it. So after an error it is
-/// left alone, and the next writer goes on with it.
+/// The index can be rebuilt from the commits, and readers work without it. After any error the
+/// indexer therefore disables itself, and the next HistoryWriter resumes the work. Not thread-safe.
 class IndexKeeper {
  public:
-  /// So many commits are in one part at most.
+  /// Maximum number of commits in one part.
   static constexpr std::size_t kCommits = 16'384;
-  /// So many new ones are yet to be indexed at most: readers look at each of them.
+  /// Number of new commits that triggers a write. Readers must scan unindexed commits one by one.
   static constexpr std::size_t kNewCommits = 1024;
 
-  /// The others outlive it.
+  /// `files` and `objects` must outlive this object.
   IndexKeeper(RepositoryFiles& files, ObjectStore& objects);
 
-  /// Main goes on from `head`, which may be null. What there is will be looked at.
+  /// Starts a new part after `head`, the head of main (null if main has no commits), and schedules
+  /// a scan of the existing commits.
   [[nodiscard]] HistoryResult<void> begin_at(const ObjectId& head);
-  /// An epoch went, or has other commits: the same.
+  /// Schedules another scan. Call it after an epoch has expired or has been rewritten.
   void look_again() noexcept;
-  /// A commit of main that comes after all before: it waits.
+  /// Queues the next commit of main for indexing.
   void follow(const ObjectId& commit) {
     if (!is_off_) waiting_.push_back(commit);
   }
-  /// Reads those that wait, which is cheap while they are in the open pack.
+  /// Reads the queued commits. This is cheap while they are still in the open pack.
   [[nodiscard]] HistoryResult<void> take_in();
-  /// Writes what is due. Call it only when main's commits up to here are visible.
+  /// Writes the current part if it is full or has enough new commits. All commits read so far must
+  /// already be published.
   [[nodiscard]] HistoryResult<void> publish();
-  /// Indexes up to `most` commits that were there; false when there is nothing to do.
+  /// Continues the scan, indexing up to `budget` existing commits. Returns false if there was no
+  /// work.
   [[nodiscard]] HistoryResult<bool> step(std::size_t most);
-  /// No commit comes for a while.
+  /// Frees unused buffers. Call it when the writer is idle.
   void rest() {
     new_.shrink();
     decltype(waiting_)().swap(waiting_);
     std::string().swap(scratch_);
   }
-  /// What the files take.
+  /// Total size of the index files.
   [[nodiscard]] std::uint64_t bytes() const noexcept { return bytes_; }
 
  private:
   struct Part {
     ObjectId before;
     std::uint64_t bytes = 0;
-    std::uint64_t look = 0;  // the last one that came by
+    std::uint64_t look = 0;  // the last scan that reached this part
   };
 
   tl::unexpected<HistoryError> give_up(HistoryError error);
   HistoryResult<void> write(const IndexBuilder& builder);
   HistoryResult<void> remove(const ObjectId& newest);
   HistoryResult<void> write_new();
-  // A look at what is there: each line of commits is followed back from its newest one.
+  // A scan walks each commit chain backwards from its tip and indexes the commits that have no
+  // part.
   HistoryResult<void> begin_look();
   HistoryResult<void> look_on(std::size_t& most);
   HistoryResult<void> index_missing(const ObjectId& id);
   HistoryResult<void> write_missing();
   HistoryResult<void> end_look();
-  /// The part that ends with this commit; nullptr if there is no good one.
+  /// Returns the part whose newest commit is `newest`, or nullptr if it is missing or corrupt. A
+  /// corrupt file is deleted. The cost of reading the file is subtracted from `budget`.
   HistoryResult<Part*> find(const ObjectId& newest, std::size_t& most);
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
-  std::unordered_map<ObjectId, Part, ObjectIdHash> parts_;  // that were found good, or written
+  std::unordered_map<ObjectId, Part, ObjectIdHash> parts_;  // validated or written by this object
   std::uint64_t bytes_ = 0;
   std::string scratch_;
   bool is_off_ = false;
 
   std::vector<ObjectId> waiting_;
   IndexBuilder new_;
-  ObjectId new_before_;  // the parent of its oldest commit
-  ObjectId written_;     // the newest commit of new_ that has a file; null: none
+  ObjectId new_before_;  // the parent of the oldest commit in current_
+  ObjectId written_;     // the newest commit of current_ that is on disk; null if none is
   std::size_t written_size_ = 0;
 
   enum class Look : std::uint8_t { kNone, kDue, kOn } state_ = Look::kNone;
-  std::uint64_t look_ = 0;       // its number
-  std::vector<ObjectId> lines_;  // that are yet to be followed
-  ObjectId at_;                  // the next commit of the present one; null: it is done
+  std::uint64_t look_ = 0;       // identifies the current scan
+  std::vector<ObjectId> lines_;  // tips of the chains that remain to be scanned
+  ObjectId at_;                  // the next commit to scan; null at the end of a chain
   IndexBuilder missing_;
 };
 

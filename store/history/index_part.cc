@@ -20,7 +20,7 @@ constexpr std::size_t kBeforeAt = kChecksumAt + 4;
 constexpr std::size_t kIdsChecksumAt = kBeforeAt + ObjectId::kSize;
 constexpr std::size_t kFieldsAt = kIdsChecksumAt + 4;
 
-/// Small numbers of either sign are short.
+/// Zigzag encoding, which gives numbers of small magnitude a short varint regardless of sign.
 std::uint64_t folded(std::int64_t number) noexcept {
   const auto bits = static_cast<std::uint64_t>(number);
   return number < 0 ? ~(bits << 1U) : bits << 1U;
@@ -113,7 +113,7 @@ IndexPart::Found IndexPart::find(const std::function<bool(const CommitKey&)>& wa
     std::ranges::stable_sort(found.places, {}, &Found::Place::commit);
     return found;
   }
-  // By their commits, of which there are about as many.
+  // There are about as many matches as commits, so use a counting sort.
   std::vector<std::size_t> next(count_ + 1);
   for (const Found::Place& place : found.places) ++next[place.commit + 1];
   std::partial_sum(next.begin(), next.end(), next.begin());
@@ -124,8 +124,8 @@ IndexPart::Found IndexPart::find(const std::function<bool(const CommitKey&)>& wa
 }
 
 bool IndexPart::has_summaries() const {
-  // Its key has no text, and comes after those of two kinds only. The first of a kind shares
-  // nothing.
+  // Keys are sorted, and only two kinds precede the aggregate key, which has no text. The first key
+  // of each kind shares no prefix with the previous key.
   EntryReader entries(keys_);
   while (!entries.done()) {
     std::uint64_t shared = 0;
@@ -140,7 +140,7 @@ bool IndexPart::has_summaries() const {
 }
 
 HistoryResult<LineCommit> IndexBuilder::add(const ObjectId& id, std::string_view text) {
-  constexpr std::size_t kBytesOfKey = 100;  // besides its text
+  constexpr std::size_t kBytesOfKey = 100;  // per-key memory use, excluding the text
   const auto number = static_cast<std::uint32_t>(commits_.size());
   const auto line = read_commit_keys(read_, id, text, [&](const CommitKey& key) {
     key_.assign(1, static_cast<char>(key.kind)).append(key.text);
@@ -253,7 +253,7 @@ void IndexBuilder::shrink() {
 }
 
 void IndexBuilder::clear() {
-  // A container keeps its memory if {} is assigned to it.
+  // Swap, because assigning {} would not free the containers' memory.
   decltype(commits_)().swap(commits_);
   is_rising_ = false;
   decltype(keys_)().swap(keys_);

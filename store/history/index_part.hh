@@ -1,6 +1,7 @@
-// One file of the index (docs/git-layout.md, "The index"): some thousand commits that follow each
-// other, and by which keys they are found. It is named by its newest commit, whose id stands for
-// all that came before. So a part is right for as long as its commits are there, whatever refs do.
+// Reads and writes one file ("part") of the commit index (docs/git-layout.md, "The index"). A part
+// covers up to several thousand consecutive commits and maps search keys to them. It is named after
+// its newest commit, whose ID determines all ancestors, so it stays valid for as long as its
+// commits exist, regardless of ref updates.
 #pragma once
 
 #include <cassert>
@@ -18,13 +19,13 @@
 
 namespace vxs::store {
 
-/// Where the files are.
+/// The index directory, relative to the repository.
 inline constexpr std::string_view kIndexFolder = "vxenstored/index";
 
 class IndexPart {
  public:
-  /// Nothing if the bytes are damaged, or of another version; of the ids, which are most of them,
-  /// only has_good_ids() says it. The bytes are there for as long as `owner` is.
+  /// Returns nullopt if `bytes` is corrupt or has another format version. The commit IDs make up
+  /// most of the file and are not verified here; see verify_ids(). `owner` must keep `bytes` alive.
   [[nodiscard]] static std::optional<IndexPart> parse(std::string_view bytes,
                                                       std::shared_ptr<const void> owner);
   [[nodiscard]] static std::optional<IndexPart> parse(std::string bytes) {
@@ -32,43 +33,46 @@ class IndexPart {
     return parse(*owner, owner);
   }
 
-  /// Commits are counted from the newest, which is 0. There is at least one.
+  /// Number of commits, at least 1. Commits are numbered from the newest, which is 0.
   [[nodiscard]] std::size_t size() const noexcept { return count_; }
   /// REQUIRES: commit < size().
   [[nodiscard]] ObjectId id(std::size_t commit) const noexcept;
-  /// Looks at them once. One thread at a time.
+  /// Verifies the checksum of the commit IDs and caches the result. Not thread-safe.
   [[nodiscard]] bool has_good_ids() const noexcept;
-  /// The parent of the oldest one; null: none.
+  /// The parent of the oldest commit, or null if it has none.
   [[nodiscard]] const ObjectId& before() const noexcept { return before_; }
-  /// LineCommit::epoch and committer_time of the newest one; no other has an epoch.
+  /// LineCommit::epoch and LineCommit::committer_time of the newest commit. No other commit in a
+  /// part has a Previous-Epoch trailer.
   [[nodiscard]] Seq epoch() const noexcept { return epoch_; }
   [[nodiscard]] std::int64_t committer_time() const noexcept { return committer_time_; }
   [[nodiscard]] Seq newest_seq() const noexcept { return newest_seq_; }
   [[nodiscard]] Seq oldest_seq() const noexcept { return oldest_seq_; }
-  /// When the first of them happened, whichever it is.
+  /// The earliest time of any commit, which need not be that of the oldest commit.
   [[nodiscard]] std::int64_t earliest_us() const noexcept { return earliest_us_; }
 
   struct Moment {
     Seq seq = 0;
     std::int64_t time_us = 0;
   };
+  /// Returns the sequence number and time of each commit, newest first.
   [[nodiscard]] std::vector<Moment> moments() const;
 
   struct Found {
-    std::vector<std::string> keys;  ///< that were wanted, with their kind in front
+    std::vector<std::string> keys;  ///< the matching keys, each prefixed with its kind
     struct Place {
       std::uint32_t commit = 0;
-      std::uint32_t key = 0;  ///< of keys
+      std::uint32_t key = 0;  ///< index into `keys`
     };
-    std::vector<Place> places;  ///< newest commits first
+    std::vector<Place> places;  ///< sorted by commit, newest first
     [[nodiscard]] CommitKey key(const Place& place) const noexcept {
       const std::string& text = keys[place.key];
       return {static_cast<CommitKey::Kind>(text[0]), std::string_view(text).substr(1)};
     }
   };
-  /// Asks `wants` once for each key.
+  /// Returns the keys that satisfy `predicate`, and their commits. Calls it once per key.
   [[nodiscard]] Found find(const std::function<bool(const CommitKey&)>& wants) const;
-  /// True if a commit tells of records that are older than the commits before it.
+  /// Returns true if the part has an aggregate commit, whose records may be older than the
+  /// preceding commits.
   [[nodiscard]] bool has_summaries() const;
 
  private:
@@ -78,24 +82,25 @@ class IndexPart {
   std::string_view moments_, keys_, ids_;
   std::size_t count_ = 0;
   std::uint32_t ids_checksum_ = 0;
-  mutable std::optional<bool> has_good_ids_;  ///< nothing: nobody asked
+  mutable std::optional<bool> has_good_ids_;  ///< nullopt until verify_ids() is called
   ObjectId before_;
   Seq epoch_ = 0, newest_seq_ = 0, oldest_seq_ = 0;
   std::int64_t committer_time_ = 0, earliest_us_ = 0;
 };
 
-/// Makes a part of commits that come all from the newest to the oldest, or all the other way.
+/// Builds a part from consecutive commits. They may be added newest first or oldest first, but the
+/// order must not change.
 class IndexBuilder {
  public:
   explicit IndexBuilder(ReadObject read) : read_(std::move(read)) {}
 
-  /// The next commit, whose bytes are `text`. Errors, after which nothing of it is there: as
-  /// read_commit_keys().
+  /// Adds the next commit; `text` is the raw commit object. Fails with the errors of
+  /// read_commit_keys(), in which case the commit is not added.
   [[nodiscard]] HistoryResult<LineCommit> add(const ObjectId& id, std::string_view text);
   [[nodiscard]] std::size_t size() const noexcept { return commits_.size(); }
-  /// About what it takes of memory.
+  /// Approximate memory usage.
   [[nodiscard]] std::size_t bytes() const noexcept { return bytes_; }
-  /// REQUIRES: size() > 0, for oldest() as well.
+  /// REQUIRES: size() > 0. The same applies to oldest().
   [[nodiscard]] const LineCommit& newest() const noexcept {
     assert(size() > 0);
     return is_rising_ ? last_ : first_;
@@ -104,11 +109,11 @@ class IndexBuilder {
     assert(size() > 0);
     return is_rising_ ? first_ : last_;
   }
-  /// The bytes of the file.
+  /// Returns the contents of the index file.
   [[nodiscard]] std::string encode() const;
-  /// Gives back what was taken for commits to come.
+  /// Frees spare capacity.
   void shrink();
-  /// Gives all back.
+  /// Removes all commits and frees their memory.
   void clear();
 
  private:
@@ -119,16 +124,17 @@ class IndexBuilder {
     }
   };
 
-  /// A value has hardly more than one commit, and there are as many of them as commits.
+  /// A value key. These are kept outside keys_ to save memory: there are about as many values as
+  /// commits, and most occur in only one commit.
   struct Value {
-    std::uint32_t at = 0, size = 0;  ///< in value_text_
+    std::uint32_t at = 0, size = 0;  ///< range within value_text_
     std::uint32_t commit = 0;
   };
   [[nodiscard]] std::string_view text_of(const Value& value) const noexcept {
     return std::string_view(value_text_).substr(value.at, value.size);
   }
 
-  /// There are thousands of them in memory all the time.
+  /// Smaller than LineCommit, because thousands of these are always in memory.
   struct Commit {
     ObjectId id;
     Seq seq = 0;
@@ -137,10 +143,10 @@ class IndexBuilder {
 
   ReadObject read_;
   std::vector<Commit> commits_;
-  LineCommit first_, last_;  ///< of commits_
-  bool is_rising_ = false;   ///< the last one is the newest
+  LineCommit first_, last_;  ///< the first and last commits added
+  bool is_rising_ = false;   ///< true if commits are added oldest first
   std::unordered_map<std::string, std::vector<std::uint32_t>, Hash, std::equal_to<>> keys_;
-  std::vector<Value> values_;  ///< the other keys, in the order of their commits
+  std::vector<Value> values_;  ///< in the order in which their commits were added
   std::string value_text_;
   std::size_t bytes_ = 0;
   std::string key_;

@@ -18,24 +18,26 @@ constexpr std::string_view kRequestLine = "Request: ";
 constexpr std::string_view kStarterLine = "Started-By: ";
 constexpr std::string_view kBecomes = "→";
 constexpr std::string_view kTimes = " ×";
-/// A device comes and goes with fewer writes to its state.
+/// Runs up to this length are not coalesced. Adding and removing a device takes fewer writes to its
+/// state node, so those all stay visible.
 constexpr std::uint64_t kToldEach = 8;
 
-/// "write /a 1→9 ×118"
+/// A request such as "write /a 1→9 ×118".
 struct ToldRequest {
-  std::string_view text;   // without its count; of a row the last one
-  std::string_view first;  // "1→", if it is another than in `text`
+  std::string_view text;  // without the repeat count; for a run, its last write
+  // The start of a run's first write, up to and including "→". Empty if this is not a run.
+  std::string_view first;
   std::uint64_t times = 1;
 };
 
 struct ToldRecord {
-  std::string_view line;                               // without its newline
-  std::string_view starter;                            // the same
-  std::string_view other;                              // lines of a domain's life
-  std::vector<std::optional<ToldRequest>> requests{};  // nothing: it is in a later record
+  std::string_view line;                               // the Record line, without the newline
+  std::string_view starter;                            // the Started-By line, without the newline
+  std::string_view other;                              // the Domain-Event line, if any
+  std::vector<std::optional<ToldRequest>> requests{};  // nullopt: moved into a later record
 };
 
-/// Writes to one key by one client or guest, without another change of the node between them.
+/// Writes to one key by one client or guest, with no other change to the node in between.
 struct Row {
   struct Place {
     std::size_t record = 0, request = 0;
@@ -50,7 +52,8 @@ std::string_view next_line(std::string_view& rest) {
   return line;
 }
 
-/// What `key` is followed by, up to the next space. `command=` is last and may have spaces.
+/// Returns the text after `key`, up to the next space. `command=` is always the last field and may
+/// contain spaces.
 std::string_view record_field(std::string_view record, std::string_view key) {
   const std::size_t at = record.find(key);
   if (at == std::string_view::npos) return {};
@@ -58,8 +61,8 @@ std::string_view record_field(std::string_view record, std::string_view key) {
   return key == " command=" ? text : text.substr(0, text.find(' '));
 }
 
-/// Whether both are of one guest, or of one program of a host's client. Each `xenstore-write` is a
-/// process of its own: who called it counts.
+/// Returns true if both records come from the same guest or the same program on the host. Each
+/// `xenstore-write` is a separate process, so its caller is compared as well.
 bool is_by_same(const ToldRecord& one, const ToldRecord& other) {
   const auto caller = [](const ToldRecord& record) {
     const std::string_view starter =
@@ -81,7 +84,7 @@ class Joiner {
       if (line.starts_with(kRecordLine)) {
         records_.emplace_back().line = line;
       } else if (records_.empty()) {
-        continue;  // it is of no record
+        continue;  // ignore lines before the first record
       } else if (line.starts_with(kRequestLine)) {
         std::string_view text = line.substr(kRequestLine.size());
         const std::uint64_t times = take_times(text);
@@ -143,7 +146,7 @@ class Joiner {
     if (row.times > kToldEach) join(row);
   }
 
-  /// The last request of the row stands for all of them.
+  /// Merges all requests of the run into its last one.
   void join(Row& row) {
     if (row.places.size() < 2) return;
     const Row::Place last = row.places.back();
@@ -159,7 +162,7 @@ class Joiner {
     request.times = row.times;
     for (const Row::Place& place : row.places) {
       ToldRecord& before = records_[place.record];
-      // Only a connection's first record says who started it.
+      // Only a connection's first record has a Started-By line, so carry it over.
       const bool is_same =
           record_field(before.line, " connection=") == record_field(now.line, " connection=");
       if (now.starter.empty() && is_same) now.starter = before.starter;
@@ -175,7 +178,7 @@ class Joiner {
   }
 
   std::vector<ToldRecord> records_;
-  std::map<std::string_view, Row> rows_;  // by path
+  std::map<std::string_view, Row> rows_;  // keyed by node path
 };
 
 }  // namespace
@@ -186,7 +189,7 @@ std::uint64_t take_times(std::string_view& request) noexcept {
   const std::string_view digits = request.substr(at + kTimes.size());
   std::uint64_t times = 0;
   const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), times);
-  // Within a value it would not be the end: that is a quote.
+  // A " ×" inside a value is followed by the closing quote, so it is rejected here.
   if (read.ec != std::errc{} || read.ptr != digits.data() + digits.size()) return 1;
   request = request.substr(0, at);
   return times;

@@ -1,4 +1,4 @@
-// What an hour's commit says of a key that was written again and again.
+// Coalesces repeated writes to the same key in the message of an hourly rollup commit.
 #pragma once
 
 #include <cstdint>
@@ -7,13 +7,15 @@
 
 namespace vxs::store {
 
-/// `lines`: what a folded commit says of its records (commit_message.hh, append_record_lines()).
-/// The result says the same, but each row of writes to one key by one client or guest is one write
-/// of the last record of them, `write /a 1→9 ×118`. Records of which nothing remains are gone.
-/// Lines that it made can be among `lines`.
+/// `lines` is the record list of a squashed commit (see append_record_lines() in
+/// commit_message.hh). Returns the same list with each run of more than eight writes to one key by
+/// one client or guest replaced by a single write in the run's last record: `write /a 1→9 ×118`.
+/// Records that are left without requests are dropped. `lines` may contain earlier output of this
+/// function.
 [[nodiscard]] std::string join_writes(std::string_view lines);
 
-/// Takes the end off "write /a 1→9 ×118", and returns its number; 1 if there is none.
+/// Removes the repeat count from the end of a request such as "write /a 1→9 ×118" and returns it.
+/// Returns 1 if there is no count.
 [[nodiscard]] std::uint64_t take_times(std::string_view& request) noexcept;
 
 }  // namespace vxs::store

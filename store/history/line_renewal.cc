@@ -30,7 +30,7 @@ HistoryResult<void> LineRenewal::step(std::size_t most) {
 
 HistoryResult<void> LineRenewal::walk_back() {
   const auto commit = read_commit(objects_, walk_, scratch_);
-  // What stands on a damaged commit can be read, and is the part that stays.
+  // Stop at a corrupt commit. Its descendants are readable, and they are the part to keep.
   const bool is_damaged = !commit && commit.error().kind == HistoryError::Kind::kDamaged;
   if (!commit && (!is_damaged || waiting_.empty())) return tl::unexpected(commit.error());
   const bool is_first = is_damaged || number_trailer(commit->message, kMinutesSince) != 0;
@@ -68,7 +68,7 @@ HistoryResult<void> LineRenewal::find_base() {
 
 HistoryResult<void> LineRenewal::begin_on(const ParsedCommit& base) {
   const Seq seq = newest_seq_trailer(base.message);
-  // Otherwise the line below does not reach that far yet, and what it lacks is written anew, too.
+  // If the coarser rollup has not reached the middle yet, also copy the commits that it lacks.
   if (seq >= middle_) drop_older_half();
   line_->begin_at({below_, base.tree, seq, base.committer_time});
   below_ = {};
@@ -85,7 +85,8 @@ HistoryResult<void> LineRenewal::copy(const ObjectId& id) {
   if (!commit) return tl::unexpected(commit.error());
   const Seq seq = newest_seq_trailer(commit->message);
   const Seq base = line_->tip().seq;
-  // The commit on which they stand has it. But main may go on from the end of an epoch there.
+  // Skip commits that the base already covers, except for an epoch boundary at the base, because
+  // main may continue from it.
   if (!has_begun_ && (seq < base || (seq == base && !is_seam(commit->message)))) return {};
   has_begun_ = true;
   std::string message(commit->message);

@@ -1,4 +1,6 @@
-// Appends commits to a line of history that needs no packs but its own.
+// Appends commits to a self-contained commit chain, such as a rollup branch or the copy of an
+// epoch. Trees and blobs are copied into the chain's own pack group, so the source packs can be
+// deleted.
 #pragma once
 
 #include <span>
@@ -13,43 +15,45 @@
 
 namespace vxs::store {
 
-/// After an error of write() it must be given up.
+/// Not thread-safe. After write() fails, the writer must be discarded.
 class LineWriter {
  public:
   struct Tip {
-    ObjectId commit;  ///< null: there is none
+    ObjectId commit;  ///< null if the chain is empty
     ObjectId tree;
     Seq seq = 0;
-    std::int64_t time = 0;  ///< of its committer, s
+    std::int64_t time = 0;  ///< committer time, in seconds since the Unix epoch
   };
 
-  /// Goes on after `tip`, all of which is in packs of `stretch`. `person` is the committer where a
-  /// commit names no host. The others outlive it.
+  /// Continues the chain after `tip`, whose objects must all be in `pack_group`.
+  /// `default_committer` is used for commits that do not name a host. `files`, `objects` and
+  /// `compactor` must outlive this object.
   LineWriter(RepositoryFiles& files, ObjectStore& objects, PackKeeper& keeper, std::string person,
              std::string stretch, Tip tip);
 
-  /// Goes on after another commit, all of which is in packs that last longer.
+  /// Continues after another commit, whose objects must be in packs that expire later than this
+  /// chain.
   void begin_at(const Tip& tip) noexcept { tip_ = tip; }
-  /// A commit with this message, and the tree, the people and the times of another, so that it is
-  /// the same one on every host. `second`: its
-  /// second parent, if it is to have one. Errors: kDamaged, kIo.
+  /// Appends a commit with `message`. The tree, author, committer and times are taken from
+  /// `prototype`, so every host produces the same commit ID. `second_parent` is optional. Errors:
+  /// kDamaged, kIo.
   [[nodiscard]] HistoryResult<void> write(const ParsedCommit& like, const std::string& message,
                                           const ObjectId& second = {});
-  /// A copy of a commit that is no tip: its parent is `parent`, which has the tree `before`. Errors
-  /// as write().
+  /// Copies a commit without advancing the tip, and returns the ID of the copy. Its parent is
+  /// `parent`, whose tree is `parent_tree`. Errors: same as write().
   [[nodiscard]] HistoryResult<ObjectId> write_beside(const ParsedCommit& like,
                                                      const ObjectId& parent,
                                                      const ObjectId& before);
-  /// Makes a pack of what was written; no ref points there yet. Returns the ids of the commits.
-  /// Error: kIo; it can be tried again.
+  /// Publishes the commits written so far as a pack and returns their IDs. Does not update any ref.
+  /// Error: kIo, after which the call can be retried.
   [[nodiscard]] HistoryResult<std::vector<ObjectId>> flush();
-  /// The last commit that was written.
+  /// The last commit written.
   [[nodiscard]] const Tip& tip() const noexcept { return tip_; }
-  /// What waits for flush().
+  /// The number of commits and bytes that have not been flushed yet.
   [[nodiscard]] std::size_t commits() const noexcept { return commits_.size(); }
   [[nodiscard]] std::uint64_t bytes() const noexcept { return pack_.bytes(); }
   [[nodiscard]] const std::string& stretch() const noexcept { return stretch_; }
-  /// Gives back the memory of packs that were published.
+  /// Frees the buffers left over from published packs.
   void rest() noexcept { pack_.shrink(); }
 
  private:
@@ -63,11 +67,11 @@ class LineWriter {
   std::string stretch_;
   Tip tip_;
   PackBuilder pack_;
-  std::vector<ObjectId> commits_;  // in the pack
-  std::int64_t since_ = 0;         // when the first of them was made
+  std::vector<ObjectId> commits_;  // commits in the open pack
+  std::int64_t since_ = 0;         // committer time of the first commit in commits_
 };
 
-/// Reads a commit of the repository. `text` holds what the result has views into.
+/// Reads and parses a commit. The result contains views into `text`. Error: kDamaged.
 [[nodiscard]] HistoryResult<ParsedCommit> read_commit(ObjectStore& objects, const ObjectId& id,
                                                       std::string& text);
 

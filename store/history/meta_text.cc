@@ -17,7 +17,7 @@ std::optional<T> parse_number(std::string_view text) noexcept {
   return value;
 }
 
-// Cuts the part before `separator` (or everything) off `rest`.
+// Removes and returns the text before the first `separator`, or all of `rest` if there is none.
 std::string_view take(std::string_view& rest, char separator) noexcept {
   const std::size_t end = rest.find(separator);
   const std::string_view part = rest.substr(0, end);

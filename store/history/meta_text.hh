@@ -1,5 +1,5 @@
-// The text of a `.meta` file: one line for the directory itself and one for each leaf
-// child (docs/git-layout.md).
+// Parses and formats `.meta` files, which hold the creation order and permissions of nodes. A file
+// has one line for the directory itself and one for each leaf child (docs/git-layout.md).
 #pragma once
 
 #include <compare>
@@ -15,44 +15,45 @@
 
 namespace vxs::store {
 
-/// When a node was made: orders the children of a node.
+/// Identifies when a node was created: the record's sequence number and the node's position among
+/// the nodes that this record created. Sorting siblings by this key gives their creation order.
 struct CreatedKey {
   Seq seq = 0;
   std::uint64_t number = 0;
   friend auto operator<=>(const CreatedKey&, const CreatedKey&) = default;
 };
 
-/// The fields of one line; the views point into the text.
+/// One parsed line. The views point into the file's text.
 struct MetaLine {
   std::size_t at = 0;
-  std::size_t size = 0;   ///< with its newline
-  std::string_view name;  ///< "." for the directory
+  std::size_t size = 0;   ///< including the newline
+  std::string_view name;  ///< "." for the directory itself
   CreatedKey created;
   std::string_view permissions;
   bool fanned = false;
-  std::string_view full_name;  ///< empty: the same as `name`
+  std::string_view full_name;  ///< the Xenstore name if `name` is a hash, otherwise empty
   std::string_view layout;     ///< the layout version; only the root node has one
 };
 
-/// The line at `at`; nothing at the end or where the text is no line.
+/// Parses the line at `offset`. Returns nullopt at the end of the text or if the line is malformed.
 [[nodiscard]] std::optional<MetaLine> meta_line_at(std::string_view text, std::size_t at) noexcept;
 [[nodiscard]] std::optional<MetaLine> find_meta_line(std::string_view text,
                                                      std::string_view name) noexcept;
 
-/// What append_meta_line writes.
+/// The input of append_meta_line().
 struct MetaLineParts {
   std::string_view name;
   CreatedKey created;
   std::string_view permissions;
   bool layout = false;
   bool fanned = false;
-  std::string_view full_name;  ///< written unless empty
+  std::string_view full_name;  ///< omitted if empty
 };
 void append_meta_line(std::string& out, const MetaLineParts& parts);
 
-/// "n5#3,r0".
+/// Formats permissions as in "n5#3,r0".
 [[nodiscard]] std::string format_permissions(std::span<const protocol::PermEntry> entries);
-/// Inverse; nothing for any other text.
+/// The inverse of format_permissions(). Returns nullopt if `text` is malformed.
 [[nodiscard]] std::optional<std::vector<protocol::PermEntry>> parse_permissions(
     std::string_view text);
 

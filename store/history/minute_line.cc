@@ -13,11 +13,12 @@ namespace vxs::store {
 namespace {
 
 constexpr std::size_t kMinutesPack = 4U << 20U;
-/// So many commits are written anew each time, faster than new ones come.
+/// Commits processed per trimming step. Large enough to outpace new commits.
 constexpr std::size_t kRenewedAtOnce = 100;
-/// So many minutes are read at a time: each may tell of thousands of records.
+/// Source commits that the coarser rollup reads per step. Each may list thousands of records.
 constexpr std::size_t kMinutesPerStep = 100;
-/// Where no epoch is left to go, some branch has more than this part of the size.
+/// If the repository is over its size limit and no epoch is left to expire, then some rollup holds
+/// more than 1/kLargeRollupDivisor of the data.
 constexpr std::uint64_t kPartsAboveSize = 4;
 
 /// Returns the name of a rollup's state file in vxenstored/: "rollup-1m" for "rollup/1m".
@@ -67,8 +68,9 @@ HistoryResult<void> MinuteLine::open(const ObjectId& above) {
   return below_ ? below_->open(*ref) : HistoryResult<void>{};
 }
 
-/// In vxenstored/ is "NUMBER SINCE", and while it goes over to another stretch also the id of the
-/// commit that the ref is moved to, and what was true before.
+/// The state file in vxenstored/ contains "NUMBER SWITCH_SEQ". During a switch to another pack
+/// group it also holds the ID of the new tip and the previous two values, which still apply if the
+/// ref was not updated.
 HistoryResult<void> MinuteLine::read_place(const ObjectId& tip) {
   const auto text = files_.read_own(state_file(kind_.name));
   if (!text) return tl::unexpected(text.error());
@@ -77,7 +79,7 @@ HistoryResult<void> MinuteLine::read_place(const ObjectId& tip) {
   std::string went_to;
   words >> place_.number >> place_.since;
   if (words >> went_to >> before.number >> before.since && went_to != tip.hex()) place_ = before;
-  // What was to follow it, and did not.
+  // Drop the packs of a trim that was never completed.
   for (const std::string& stretch : keeper_.stretches()) {
     if (number_of(stretch).value_or(0) <= place_.number) continue;
     if (auto done = keeper_.drop_stretch(stretch); !done) return done;
@@ -97,15 +99,15 @@ HistoryResult<void> MinuteLine::leave_out(const HistoryError& error) {
 HistoryResult<void> MinuteLine::walk_back() {
   const auto commit = read_commit(objects_, walk_, scratch_);
   if (!commit) {
-    walk_ = {};  // nobody knows what came before it
+    walk_ = {};  // its ancestors are unreachable
     return leave_out(commit.error());
   }
   const Seq seq = newest_seq_trailer(commit->message);
   const bool is_known = seq < tip().seq || (seq == tip().seq && commit->tree == tip().tree);
   if (!is_known) {
     waiting_.push_front(walk_);
-    // Of a clone that brought main alone here: from the end of an epoch back main is what `minutes`
-    // is. Hours are made again.
+    // A repository cloned from main only has no rollup refs. From an epoch boundary backwards, main
+    // is identical to rollup/1m, so those commits are copied unchanged. rollup/1h is rebuilt.
     const bool is_end = below_ && number_trailer(commit->message, kPreviousEpoch) != 0;
     if (own_ != 0 || is_end) ++own_;
   }
@@ -141,7 +143,8 @@ HistoryResult<void> MinuteLine::take(const ObjectId& id, bool is_own) {
   ended_ = 0;
   const std::int64_t time_us =
       parse_utc_time(text_trailer(message, "Time")).value_or(commit->author_time * kSecondUs);
-  // Otherwise a guest beyond its share would make hours as long as minutes are.
+  // Merge aggregate commits into the hourly commit. Otherwise an over-quota guest would make
+  // rollup/1h as long as rollup/1m.
   const bool joins = kind_.joins_writes && !text_.empty() && text_.takes(message, time_us) &&
                      !text_trailer(message, "Aggregated").empty();
   if (MinuteText::stands_alone(message) && !joins) {
@@ -149,7 +152,7 @@ HistoryResult<void> MinuteLine::take(const ObjectId& id, bool is_own) {
     host_ = commit->host;
     return line_->write(*commit, std::string(message));
   }
-  if (commit->parents.size() > 1) {  // what it did is told by the transaction's own commit
+  if (commit->parents.size() > 1) {  // a merge: the transaction's commit lists the changes
     const auto branch = read_commit(objects_, commit->parents[1], branch_);
     if (!branch) return tl::unexpected(branch.error());
     message = branch->message;
@@ -184,7 +187,7 @@ HistoryResult<void> MinuteLine::publish_if_due() {
 HistoryResult<void> MinuteLine::renew() {
   const auto done = renewal_ ? renewal_->step(kRenewedAtOnce) : HistoryResult<void>{};
   if (done || done.error().kind != HistoryError::Kind::kDamaged) return done;
-  // The branch itself goes on as it is. The next writer tries again.
+  // The branch continues untrimmed. The next HistoryWriter tries again.
   damage_ = done.error();
   damage_->message = "cannot trim the older half of " + kind_.name + ": " + damage_->message;
   kind_.share = 0;
@@ -194,7 +197,7 @@ HistoryResult<void> MinuteLine::renew() {
 }
 
 void MinuteLine::rest() noexcept {
-  last_.message = last_.author = last_.host = {};  // views into scratch_
+  last_.message = last_.author = last_.host = {};  // these point into scratch_
   std::string().swap(scratch_);
   std::string().swap(branch_);
   text_.rest();
@@ -210,7 +213,7 @@ std::optional<HistoryError> MinuteLine::take_damage() {
 HistoryResult<void> MinuteLine::end_epoch(Seq seq, std::string_view boot_id) {
   assert(!is_behind());
   if (auto done = end_minute(); !done) return done;
-  if (seq != ended_) {  // a writer that died did not say so before
+  if (seq != ended_) {  // already written if the previous writer crashed after this step
     const std::string author = person();
     ParsedCommit last;
     last.tree = tip().tree;
@@ -241,14 +244,16 @@ HistoryResult<void> MinuteLine::publish() {
 
 HistoryResult<void> MinuteLine::begin_renewal() {
   if (kind_.share == 0 || keeper_.bytes_of(line_->stretch()) < kind_.share) return {};
-  // Nothing goes before the branch below has it.
+  // Do not trim history that the coarser rollup has not processed yet.
   if (below_ && below_->has_more()) return {};
-  // There are both halves for a while. Above the size single commits go first, as they have more.
+  // Trimming temporarily needs space for both copies. When over the size limit, expire individual
+  // commits first, as long as they take up most of the space.
   if (keeper_.is_above_size() &&
       keeper_.bytes_in_use() > kPartsAboveSize * keeper_.bytes_of(line_->stretch())) {
     return {};
   }
-  for (const std::string& stretch : keeper_.stretches()) {  // something stands on the one before
+  // wait while the previous pack group is in use
+  for (const std::string& stretch : keeper_.stretches()) {
     if (number_of(stretch) && stretch != line_->stretch()) return {};
   }
   ObjectId base;

@@ -1,6 +1,7 @@
-// The branches below `main` (docs/git-layout.md). `minutes` tells what main tells, with one commit
-// a minute, and `hours` what minutes tells, with one an hour. The packs of each need none of those
-// above it, so that these can go.
+// The rollup branches, which keep a downsampled copy of the history (docs/git-layout.md).
+// `rollup/1m` follows main with one commit per minute, and `rollup/1h` follows `rollup/1m` with one
+// commit per hour. A rollup never depends on the packs of its source branch, so those packs can
+// expire.
 #pragma once
 
 #include <deque>
@@ -14,73 +15,83 @@
 
 namespace vxs::store {
 
-/// Makes such a branch of the commits of the one above it alone: after a death it reads again those
-/// that it lacks. After an error it must be given up, and another one opened.
+/// Builds one rollup branch using only the commits of its source branch, so after a crash it simply
+/// rereads the commits that it lacks. After an error, discard the object and open a new one. Not
+/// thread-safe.
 class MinuteLine {
  public:
   struct Kind {
-    std::string name;           ///< of the branch
-    std::int64_t width_us = 0;  ///< of a commit, by the records' times
-    bool joins_writes = false;  ///< a key's writes are told as one (joined_writes.hh)
-    std::size_t together = 1;   ///< so many become visible at once, so that they are deltas
-    std::uint64_t share = 0;    ///< beyond so many bytes its older half goes; 0: never
+    std::string name;           ///< the branch name
+    std::int64_t width_us = 0;  ///< time covered by one commit, in record time
+    bool joins_writes = false;  ///< coalesce repeated writes to a key (write_coalescer.hh)
+    std::size_t together = 1;   ///< commits published together, so they can be delta-compressed
+    std::uint64_t share = 0;    ///< above this size the older half is trimmed; 0: no limit
   };
-  /// `below`: the next one, which has what goes here; none: it is lost. The others outlive it.
+  /// `coarser` is the next coarser rollup, which retains the history that is trimmed from this one.
+  /// Without it, trimmed history is lost. `files`, `objects` and `compactor` must outlive this
+  /// object.
   MinuteLine(RepositoryFiles& files, ObjectStore& objects, PackKeeper& keeper, Kind kind,
              std::unique_ptr<MinuteLine> below = nullptr);
 
-  /// Finds the end of this branch, and queues the later commits of the branch above. `above` is the
-  /// newest of those. Errors: kIo, kDamaged.
+  /// Reads the tip of this branch and arranges to catch up with `source_head`, the newest commit of
+  /// the source branch. Errors: kIo, kDamaged.
   [[nodiscard]] HistoryResult<void> open(const ObjectId& above);
-  /// A commit of the branch above that comes after all before: it waits.
+  /// Queues the next commit of the source branch.
   void follow(const ObjectId& commit) { waiting_.push_back(commit); }
-  /// Reads up to `most` of those that wait, and some for the branches below.
+  /// Processes up to `budget` pending source commits, then a bounded number for the coarser
+  /// rollups.
   [[nodiscard]] HistoryResult<void> take_in(std::size_t most);
   [[nodiscard]] bool is_behind() const noexcept { return !walk_.is_null() || !waiting_.empty(); }
-  /// Whether this one or one below it is behind.
+  /// Returns true if this rollup or a coarser one is behind.
   [[nodiscard]] bool has_more() const noexcept {
     return is_behind() || (below_ && below_->has_more());
   }
-  /// Makes visible what is due. The commits above, up to here, must be visible already.
+  /// Publishes the pending commits if a batch is complete, and advances trimming. All source
+  /// commits processed so far must already be published.
   [[nodiscard]] HistoryResult<void> publish_if_due();
-  /// Ends the minute, says that the epoch ends with record `seq`, and makes all visible. Then tip()
-  /// has the tree of main's head. REQUIRES: !is_behind().
+  /// Closes the current interval, writes a commit that ends the epoch at record `seq`, and
+  /// publishes the branch. Afterwards tip() has the same tree as the head of main. REQUIRES:
+  /// !is_behind().
   [[nodiscard]] HistoryResult<void> end_epoch(Seq seq, std::string_view boot_id);
-  /// To be called once the epoch `seq` has its ref, and before main goes on from tip(): when the
-  /// newer half was written anew, that is the branch from now on. The same for those below.
+  /// If trimming is complete or nearly so, switches the branch to the rewritten commits. Also
+  /// applies to the coarser rollups. Call it after creating the ref of epoch `seq` and before main
+  /// continues from tip().
   [[nodiscard]] HistoryResult<void> go_over(Seq seq);
-  /// Lets go of what was written anew, unless something stands on it: `oldest` is what began first
-  /// of all that stands on this branch. The same for those below.
+  /// Drops the pack group that trimming replaced, unless other history still depends on it.
+  /// `oldest` identifies the oldest epoch or finer rollup pack group that is based on this branch.
+  /// Also applies to the coarser rollups.
   [[nodiscard]] HistoryResult<void> drop_unused(std::optional<Seq> oldest);
-  /// What became of a damaged commit here, or in a branch below. Told once.
+  /// Returns and clears a pending report about a corrupt commit in this rollup or a coarser one.
   [[nodiscard]] std::optional<HistoryError> take_damage();
-  /// The daemon whose commits it has read last.
+  /// The Git identity of the daemon that wrote the most recently processed commit.
   [[nodiscard]] std::string person() const { return daemon_of(host_); }
-  /// The last commit that was made, visible or not.
+  /// The last commit written, whether or not it has been published.
   [[nodiscard]] const LineWriter::Tip& tip() const noexcept { return line_->tip(); }
-  /// Gives back the memory that long messages took, also in the branch below.
+  /// Frees the buffers used for long messages, here and in the coarser rollups.
   void rest() noexcept;
 
  private:
-  /// Of which packs it is.
+  /// Identifies the pack group that the branch currently uses.
   struct Place {
-    Seq number = 0;  // of its stretch
-    Seq since = 0;   // what began up to here stands on the stretch before
+    Seq number = 0;  // the number in the pack group's name
+    Seq since = 0;   // history that started at or before this record needs the previous group
   };
 
   [[nodiscard]] std::unique_ptr<LineWriter> line_in(Seq number, LineWriter::Tip tip);
-  /// Of a stretch of this branch ("minutes 1234"); nothing for one of others.
+  /// Returns the number in a pack group name such as "rollup/1m 1234", or nullopt if the group does
+  /// not belong to this branch.
   [[nodiscard]] std::optional<Seq> number_of(std::string_view stretch) const;
   HistoryResult<void> read_place(const ObjectId& tip);
   HistoryResult<void> walk_back();
-  /// `is_own`: it is a commit of this very branch.
+  /// If `is_rollup` is true, the commit is already a commit of this rollup and is copied unchanged.
   HistoryResult<void> take(const ObjectId& id, bool is_own);
-  /// What is damaged must not keep the next records from being written. Fails with other errors.
+  /// Records a kDamaged error and succeeds, because corruption must not block new records. Returns
+  /// any other error.
   HistoryResult<void> leave_out(const HistoryError& error);
   HistoryResult<void> end_minute();
   HistoryResult<void> publish();
   HistoryResult<void> begin_renewal();
-  /// Goes on with it, if there is one, and gives it up where an object is damaged.
+  /// Advances trimming, if it is in progress. Abandons it if an object is corrupt.
   HistoryResult<void> renew();
 
   RepositoryFiles& files_;
@@ -89,17 +100,19 @@ class MinuteLine {
   Kind kind_;
   std::string ref_;
   std::unique_ptr<MinuteLine> below_;
-  std::string author_, host_;  // of the last commit that was taken in
+  std::string author_, host_;  // from the most recently processed commit
   Place place_;
   std::unique_ptr<LineWriter> line_;
-  std::unique_ptr<LineRenewal> renewal_;  // which goes on beside it
-  std::optional<HistoryError> damage_;    // yet to be told
-  ObjectId walk_;  // commits above from this one back are yet to be found; null: none
+  std::unique_ptr<LineRenewal> renewal_;  // set while the branch is being trimmed
+  std::optional<HistoryError> damage_;    // not reported yet
+  ObjectId walk_;  // the next source commit of the backward walk; null when the walk is complete
   std::deque<ObjectId> waiting_;
-  std::size_t own_ = 0;  // of waiting_, the first ones are of this very branch: a clone has them
+  // Number of commits at the front of queue_ that are already commits of this rollup. This happens
+  // in a repository that was cloned from main only.
+  std::size_t own_ = 0;
   MinuteText text_;
-  ParsedCommit last_;  // that the open minute has
-  Seq ended_ = 0;      // the epoch of which tip() is the end
+  ParsedCommit last_;  // the last source commit in the current interval
+  Seq ended_ = 0;      // the epoch that tip() ends, or 0
   std::string scratch_, branch_;
 };
 

@@ -13,7 +13,7 @@
 namespace vxs::store {
 namespace {
 
-/// Calls visit(line) for each trailer, with its newline.
+/// Calls visit(line) for each trailer. The line includes its newline.
 template <typename Visit>
 void for_each_trailer(std::string_view message, Visit&& visit) {
   const std::size_t begin = message.find("\n\n");
@@ -26,13 +26,13 @@ void for_each_trailer(std::string_view message, Visit&& visit) {
   }
 }
 
-/// What follows the record's own line.
+/// Returns true for the trailers that follow a Record line.
 bool is_detail(std::string_view line) noexcept {
   return line.starts_with("Request: ") || line.starts_with("Started-By: ") ||
          line.starts_with("Domain-Event: ");
 }
 
-/// The paths that lines name, for the subject.
+/// Extracts the paths from the Request lines, for use in the subject.
 std::vector<ShownChange> changes_of(std::string_view lines) {
   constexpr std::string_view kRequest = "Request: ";
   std::vector<ShownChange> changes;
@@ -48,7 +48,7 @@ std::vector<ShownChange> changes_of(std::string_view lines) {
   return changes;
 }
 
-/// Its last trailer.
+/// Returns the value of the Boot trailer, which is always the last trailer.
 std::string_view boot_of(std::string_view message) noexcept {
   constexpr std::string_view kBoot = "\nBoot: ";
   const std::size_t at = message.rfind(kBoot);
@@ -57,7 +57,7 @@ std::string_view boot_of(std::string_view message) noexcept {
   return text.substr(0, text.find('\n'));
 }
 
-/// How many records a folded commit or a summary stands for; 0: it is another.
+/// Returns the number of records in a squashed or aggregate commit, or 0 for any other commit.
 std::size_t count_of(std::string_view message) noexcept {
   const std::size_t domain = message.find("\nDomain: ");
   if (domain == std::string_view::npos) return 0;
@@ -110,7 +110,7 @@ void MinuteText::add(std::string_view message, std::int64_t time_us) {
 
 void MinuteText::add_record(std::string_view message, std::int64_t time_us) {
   constexpr std::string_view kRequest = "Request: ";
-  // This is done for every commit: the trailers are read once. Those of requests are together.
+  // This runs for every commit, so scan the trailers only once. The Request lines are contiguous.
   const std::size_t requests = std::min(message.find("\nRequest: "), message.size() - 1) + 1;
   std::string_view incarnation, connection, transaction, base, details;
   for_each_trailer(message.substr(0, requests), [&](std::string_view line) {

@@ -1,4 +1,5 @@
-// The message of a commit that stands for several of main, and lists what each of them did.
+// Builds the message of a rollup commit, which replaces several commits of the source branch and
+// lists their records.
 #pragma once
 
 #include <cstddef>
@@ -12,32 +13,35 @@ namespace vxs::store {
 
 class MinuteText {
  public:
-  /// Beyond so many bytes of text records are only counted.
+  /// Once the record list reaches this size, further records are only counted.
   static constexpr std::size_t kMostBytes = 2U << 20U;
 
-  /// A commit is of `width_us`, by the records' times. `joins_writes`: see join_writes().
+  /// Each commit covers `interval_us` of record time. For `coalesces_writes`, see
+  /// coalesce_writes().
   MinuteText(std::int64_t width_us, bool joins_writes) noexcept
       : width_us_(width_us), joins_writes_(joins_writes) {}
 
-  /// True for a commit that is never among others: one that brings a whole tree, says what is
-  /// missing, sums up, or changes no node.
+  /// Returns true for a commit that is not squashed with others: a snapshot, a gap, an aggregate
+  /// commit, or a bookkeeping commit that changes no node.
   [[nodiscard]] static bool stands_alone(std::string_view message) noexcept;
 
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
-  /// How many records.
+  /// The number of records added.
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
-  /// False if a commit is of another minute (or whatever the width is) or boot than those before
-  /// it. REQUIRES: !empty().
+  /// Returns false if the commit belongs to another interval or host boot than the commits added so
+  /// far. REQUIRES: !empty().
   [[nodiscard]] bool takes(std::string_view message, std::int64_t time_us) const noexcept;
-  /// `message` of an ordinary or folded commit, or of a transaction's own one if that merged;
-  /// unless empty(), also of a summary. REQUIRES: empty() or takes(message, time_us).
+  /// Adds the message of an ordinary or squashed commit. For a merge, pass the message of the
+  /// transaction's commit. An aggregate commit is allowed unless empty(). REQUIRES: empty() or
+  /// accepts(message, time_us).
   void add(std::string_view message, std::int64_t time_us);
-  /// As docs/git-layout.md has it for folded commits. Of a single record: the message it had.
+  /// Returns a squashed commit message (docs/git-layout.md), or the original message if there is
+  /// only one record.
   [[nodiscard]] std::string message() const;
-  /// The domain that did it all, "daemon" or "several".
+  /// The domid that made all the changes, or "daemon" or "multiple".
   [[nodiscard]] const std::string& domain() const noexcept { return domain_; }
   void clear();
-  /// Gives back the memory of earlier, longer texts.
+  /// Frees spare capacity left over from longer messages.
   void rest() noexcept {
     lines_.shrink_to_fit();
     only_.shrink_to_fit();
@@ -48,12 +52,12 @@ class MinuteText {
 
   std::int64_t width_us_;
   bool joins_writes_;
-  std::string lines_;  // Record:, Request: and so on
-  std::string only_;   // the message of the first one
+  std::string lines_;  // the Record lines, each followed by its details
+  std::string only_;   // returned unchanged if there is only one record
   std::string domain_;
   std::string boot_;
   std::size_t count_ = 0;
-  std::size_t unlisted_ = 0;  // of them
+  std::size_t unlisted_ = 0;  // records that are counted but not listed
   Seq first_ = 0, last_ = 0;
   std::int64_t time_us_ = 0;
 };

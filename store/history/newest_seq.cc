@@ -1,4 +1,4 @@
-// How far a history goes, for recovery.
+// Finds the newest sequence number in a history repository, for use during recovery.
 #include <charconv>
 
 #include "store/history/commit_message.hh"
@@ -17,7 +17,8 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (main->is_null()) return Seq{0};
   const auto noted = files.read_own("last-seq");
   if (!noted) return tl::unexpected(noted.error());
-  // Clients wait for a start, and to open the objects takes the longer the more there are.
+  // Try the last-seq file first. Clients are waiting for the daemon to start, and opening the
+  // object database gets slower as the repository grows.
   const std::string start = main->hex() + ' ';
   Seq seq = 0;
   if (const std::size_t at = noted->find(start); at != std::string::npos) {
@@ -26,7 +27,7 @@ HistoryResult<Seq> newest_history_seq(Env& env, const std::string& repository) {
   if (seq != 0) return seq;
   // Version 1 has no last-seq file, so such a repository always reaches this check.
   if (auto done = check_layout_version(env, repository); !done) return tl::unexpected(done.error());
-  // The writer died between the two.
+  // The writer crashed after updating main but before updating last-seq, so read the commit.
   auto objects = ObjectStore::open(repository);
   if (!objects) return tl::unexpected(objects.error());
   std::string text;

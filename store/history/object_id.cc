@@ -1,6 +1,7 @@
 #include "store/history/object_id.hh"
 
-// The plain functions of OpenSSL need no more of it than themselves, and so they are linked in.
+// Use OpenSSL's deprecated low-level SHA-1 functions. They do not depend on the rest of the
+// library, so they can be linked statically.
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <git2/odb.h>
 #include <openssl/sha.h>
@@ -10,8 +11,8 @@
 namespace vxs::store {
 namespace {
 
-/// -1: no digit. By a table, because the processor cannot predict whether a digit or a letter
-/// comes.
+/// Returns -1 if `digit` is not a hexadecimal digit. Uses a table because a branch between digits
+/// and letters would be unpredictable.
 int hex_value(char digit) noexcept {
   static constexpr auto kValues = [] {
     std::array<std::int16_t, 256> values{};
@@ -67,8 +68,9 @@ std::optional<ObjectId> ObjectId::from_hex(std::string_view text) {
   return id;
 }
 
-/// What is hashed together with a blob of so many bytes fits one block of SHA-1: "blob 47", a NUL,
-/// a bit, and the length. To make it half of a collision takes two blocks (SHAttered, Shambles).
+/// The largest blob that fits into one SHA-1 block together with its header ("blob 47" and a NUL),
+/// the padding bit and the length. The known collision attacks (SHAttered, Shambles) need at least
+/// two blocks.
 constexpr std::size_t kOneBlock = 47;
 
 struct ObjectHasher::Impl {
@@ -80,8 +82,8 @@ struct ObjectHasher::Impl {
     name.copy(header.data(), name.size());
     const auto [end, error] =
         std::to_chars(header.data() + name.size(), header.data() + header.size() - 1, data.size());
-    static_cast<void>(error);  // 32 bytes hold any size
-    const auto length = static_cast<std::size_t>(end - header.data()) + 1;  // with its NUL
+    static_cast<void>(error);  // 32 bytes are enough for any size
+    const auto length = static_cast<std::size_t>(end - header.data()) + 1;  // including the NUL
     SHA1_Init(&context);
     SHA1_Update(&context, header.data(), length);
     SHA1_Update(&context, data.data(), data.size());
@@ -104,7 +106,7 @@ ObjectId ObjectHasher::hash(ObjectType type, std::string_view data) {
 std::optional<ObjectId> ObjectHasher::hash_guest_blob(std::string_view data) const {
   git_oid oid;
   if (refused_ == data) return std::nullopt;
-  // A tenth of the time that the detection takes, and most values are short.
+  // Skip collision detection for short values, which are the common case. It is ten times slower.
   if (data.size() <= kOneBlock) return impl_->hash(ObjectType::kBlob, data);
   if (git_odb_hash(&oid, data.data(), data.size(), GIT_OBJECT_BLOB) != 0) return std::nullopt;
   ObjectId id;

@@ -4,8 +4,8 @@ namespace vxs::store {
 
 namespace {
 
-// libgit2 keeps up to 16 MB of delta bases for each pack and maps what it reads: both end when the
-// database is opened anew.
+// libgit2 caches up to 16 MB of delta bases per pack and maps the data that it reads. Reopening the
+// database periodically frees both.
 constexpr std::uint64_t kReadsPerOpening = 4096;
 constexpr std::size_t kMapWindow = 1U << 20U;
 constexpr std::size_t kMappedLimit = 32U << 20U;
@@ -14,7 +14,7 @@ constexpr std::size_t kMappedLimit = 32U << 20U;
 
 HistoryResult<ObjectStore> ObjectStore::open(const std::string& path) {
   ObjectStore store(path);
-  // Objects are read once and then kept in the shadow tree; libgit2's own cache (256 MB) is waste.
+  // The shadow tree caches the objects that it reads, so libgit2's cache (256 MB) is redundant.
   git_libgit2_opts(GIT_OPT_ENABLE_CACHING, 0);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_SIZE, kMapWindow);
   git_libgit2_opts(GIT_OPT_SET_MWINDOW_MAPPED_LIMIT, kMappedLimit);

@@ -1,5 +1,5 @@
-// Every object the writer can name: those of the pack that is being filled,
-// and through libgit2 those of the repository.
+// The history writer's access to Git objects: those in the open (unpublished) pack and, through
+// libgit2, those in the repository. Not thread-safe.
 #pragma once
 
 #include <string>
@@ -14,23 +14,24 @@ namespace vxs::store {
 
 class ObjectStore {
  public:
-  /// Opens the object database of the repository at `path`. Sets what libgit2 may keep in memory,
-  /// for the whole process. Error: kDamaged.
+  /// Opens the object database of the repository at `path`. Also sets libgit2's memory limits,
+  /// which apply to the whole process. Error: kDamaged.
   [[nodiscard]] static HistoryResult<ObjectStore> open(const std::string& path);
 
   [[nodiscard]] PackBuilder& pack() noexcept { return *pack_; }
   [[nodiscard]] const PackBuilder& pack() const noexcept { return *pack_; }
   [[nodiscard]] ObjectHasher& hasher() noexcept { return *hasher_; }
 
-  /// Reads an object. `place`, if wanted, becomes its place in the open pack or serial 0.
-  /// Error: kDamaged where it is missing, broken or of another type.
+  /// Reads an object. If `location` is not null, it receives the object's location in the open
+  /// pack, or serial 0 if the object is elsewhere. Error: kDamaged if the object is missing, is
+  /// corrupt or has another type.
   [[nodiscard]] HistoryResult<void> read(const ObjectId& id, ObjectType type, std::string& out,
                                          PackPlace* place = nullptr);
-  /// The same for an object of any type; the open pack is not looked at.
+  /// Reads an object of any type from the repository, ignoring the open pack. Error: kDamaged.
   [[nodiscard]] HistoryResult<ObjectType> read_any(const ObjectId& id, std::string& out);
-  /// Looks at the packs afresh and lets go of removed ones. Error: kDamaged.
+  /// Rescans the pack directory and closes deleted packs. Error: kDamaged.
   [[nodiscard]] HistoryResult<void> reopen();
-  /// Lets go of all that was read and mapped; the next read opens the database again.
+  /// Frees all caches and mappings. The next read reopens the database.
   void close() noexcept { database_.reset(); }
 
  private:
@@ -41,7 +42,7 @@ class ObjectStore {
   std::unique_ptr<ObjectHasher> hasher_ = std::make_unique<ObjectHasher>();
   std::unique_ptr<GitLibrary> library_ = std::make_unique<GitLibrary>();
   GitOdb database_;
-  std::uint64_t reads_ = 0;  // since the database was opened
+  std::uint64_t reads_ = 0;  // reads since the database was last opened
 };
 
 }  // namespace vxs::store

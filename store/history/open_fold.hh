@@ -1,4 +1,4 @@
-// Records that wait to become one commit, as its message will show them.
+// Collects consecutive records that will be written as one squashed commit, and builds its message.
 #pragma once
 
 #include <deque>
@@ -12,37 +12,38 @@ namespace vxs::store {
 
 class OpenFold {
  public:
-  /// Beyond so many bytes of text a fold takes no more.
+  /// The squash is full once its record list reaches this size.
   static constexpr std::size_t kMostBytes = 64U << 10U;
 
   [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
   [[nodiscard]] std::size_t count() const noexcept { return count_; }
   [[nodiscard]] bool is_full() const noexcept { return lines_.size() >= kMostBytes; }
   [[nodiscard]] bool one_domain() const noexcept { return one_domain_; }
-  /// One for each record, and what the record costs compared with the others.
+  /// The domain and the relative cost of each record, used to charge the history quotas.
   [[nodiscard]] std::span<const DomId> domains() const noexcept { return domains_; }
   [[nodiscard]] std::span<const std::uint64_t> costs() const noexcept { return costs_; }
-  /// Of the last record.
+  /// The sequence number and time of the last record.
   [[nodiscard]] Seq seq() const noexcept { return last_seq_; }
   [[nodiscard]] std::int64_t time_us() const noexcept { return time_us_; }
 
-  /// Adds a record whose changes have been applied. Nothing given needs to outlive the call.
+  /// Adds a record whose changes have already been applied to the tree. The arguments are copied.
   /// REQUIRES: parts.kind == kOrdinary.
   void add(const MessageParts& parts, std::span<const ShownChange> changes, std::uint64_t cost);
-  /// Subject and trailers of the commit; of a single record those of an ordinary commit. Valid
-  /// until the next add() or clear(), `parts.changes` too.
+  /// The message fields of the first record, with the changes of all records. The result, including
+  /// its `changes`, is valid until the next add() or clear().
   [[nodiscard]] const MessageParts& parts() const noexcept { return parts_; }
+  /// Returns the commit message. A single record gets the message of an ordinary commit.
   [[nodiscard]] std::string message() const;
   void clear();
 
  private:
-  MessageParts parts_;  // of the first record, with views into this object
+  MessageParts parts_;  // describes the first record; its views point into this object
   std::string command_, started_by_, note_, boot_id_;
   std::deque<std::string> paths_;
   std::vector<ShownChange> changes_;
   std::vector<DomId> domains_;
   std::vector<std::uint64_t> costs_;
-  std::string lines_;  // Record: and Request:
+  std::string lines_;  // the Record and Request lines
   std::size_t count_ = 0;
   Seq last_seq_ = 0;
   std::int64_t time_us_ = 0;

@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::size_t kStoredBlock = 65535;
 
-// Copy instructions for base[offset, offset + size).
+// Appends delta instructions that copy base[offset, offset + size).
 void append_copy(std::string& out, std::uint64_t offset, std::uint64_t size) {
   while (size > 0) {
     const std::uint64_t piece = std::min<std::uint64_t>(size, 0xFFFF);
@@ -47,7 +47,8 @@ void append_compressed(std::string& out, std::string_view data) {
   const std::size_t at = out.size();
   uLongf size = compressBound(data.size());
   out.resize(at + size);
-  // It fails only for want of memory, which ends the process anyway, or of room, which there is.
+  // compress2() fails only if memory runs out, which terminates the process anyway, or if the
+  // buffer is too small, which compressBound() rules out.
   (void)compress2(reinterpret_cast<Bytef*>(out.data() + at), &size,
                   reinterpret_cast<const Bytef*>(data.data()), data.size(), Z_BEST_SPEED);
   out.resize(at + size);
@@ -62,11 +63,11 @@ void append_insert(std::string& out, std::string_view data) {
   }
 }
 
-// Reading back what this file wrote: no bounds checks against hostile bytes are
-// needed, the buffer never left this process.
+// Parses an entry written by PackBuilder. The data never left this process, so it is trusted and
+// needs no bounds checks.
 class OwnEntry {
  public:
-  // `pack` begins with the entry, which lies at `offset` of the pack.
+  // `pack` starts at the entry, whose offset in the whole pack is `offset`.
   OwnEntry(std::string_view pack, std::uint64_t offset) : pack_(pack) {
     auto byte = next();
     type_ = byte >> 4U & 7U;
@@ -189,15 +190,15 @@ void append_stored(std::string& out, std::string_view data) {
 
 namespace {
 
-/// Numbers whose order is that of ids, but for ids that begin alike.
+/// Returns the first eight bytes of an ID as an integer. These sort like the IDs, except for ties.
 std::uint64_t first_bytes(const ObjectId& id) noexcept {
   std::uint64_t value = 0;
   std::memcpy(&value, id.bytes.data(), sizeof value);
   return std::endian::native == std::endian::little ? __builtin_bswap64(value) : value;
 }
 
-/// The numbers of the entries in the order of their ids. `ends`: how many of these begin with each
-/// byte or a lower one.
+/// Returns the indexes of the entries, sorted by ID. `fanout[b]` is the number of IDs whose first
+/// byte is at most b.
 std::vector<std::uint32_t> sort_by_id(const std::vector<PackEntry>& entries,
                                       const std::array<std::uint32_t, 256>& ends) {
   std::array<std::uint32_t, 256> next{};
@@ -289,7 +290,7 @@ void PackTable::rehash(std::size_t slots) {
 
 void PackTable::clear() noexcept {
   constexpr std::size_t kKeptSlots = 1U << 17U;
-  if (slots_.size() > kKeptSlots) {  // a large pack's memory is given back
+  if (slots_.size() > kKeptSlots) {  // free the memory used by a large pack
     std::vector<PackEntry>().swap(entries_);
     std::vector<std::uint32_t>().swap(slots_);
     return;

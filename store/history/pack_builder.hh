@@ -1,5 +1,6 @@
-// The pack that is being filled: pack version 2 and its index version 2, written by us because that
-// is 10 to 1000 times faster than libgit2. git fsck and libgit2's indexer judge it in the tests.
+// Builds Git packs and their indexes (both version 2, see gitformat-pack(5)). This is 10 to 1000
+// times faster than using libgit2. The tests validate the output with git fsck and libgit2's
+// indexer.
 #pragma once
 
 #include <cassert>
@@ -15,46 +16,47 @@
 
 namespace vxs::store {
 
-/// The type of a pack's entry that is a delta to an earlier one, named by its distance.
+/// The OFS_DELTA entry type: a delta whose base is identified by its distance within the pack.
 inline constexpr unsigned kOfsDelta = 6;
 
-/// Longest chain of deltas in a pack of ours.
+/// Maximum length of a delta chain in a newly built pack.
 inline constexpr std::uint32_t kMaxDeltaDepth = 32;
 
-/// Where an object lies in a pack that is being filled. Serial 0: nowhere.
+/// The location of an object in an open pack. Serial 0 means that it is not in any open pack.
 struct PackPlace {
-  std::uint64_t serial = 0;  ///< which pack
+  std::uint64_t serial = 0;  ///< identifies the pack; see PackBuilder::serial()
   std::uint64_t offset = 0;
-  std::uint32_t depth = 0;  ///< deltas below it
+  std::uint32_t depth = 0;  ///< length of the object's delta chain
 };
 
-/// One row of an index.
+/// One entry of a pack index.
 struct PackEntry {
   ObjectId id;
   std::uint64_t offset = 0;
-  std::uint32_t crc = 0;  ///< of the entry's bytes in the pack
+  std::uint32_t crc = 0;  ///< CRC-32 of the entry's bytes in the pack
   std::uint32_t depth = 0;
 };
 
-/// Appends a pack entry's header: type number and size of the inflated data.
+/// Appends a pack entry header: the type code and the uncompressed size.
 void append_entry_header(std::string& out, unsigned type, std::uint64_t size);
-/// Appends the distance of an OFS_DELTA to its base.
+/// Appends the distance from an OFS_DELTA entry to its base.
 void append_delta_distance(std::string& out, std::uint64_t distance);
-/// Appends `data` as a zlib stream of stored blocks.
+/// Appends `data` as a zlib stream of stored (uncompressed) blocks.
 void append_stored(std::string& out, std::string_view data);
-/// The index (version 2) of a pack.
+/// Returns the contents of a pack's index file (version 2).
 [[nodiscard]] std::string make_pack_index(const std::vector<PackEntry>& entries,
                                           const ObjectId& pack_checksum, ObjectHasher& hasher);
 
-/// A set of pack entries found by id: open addressing, no allocation for each entry.
+/// A hash table of pack entries, keyed by object ID. Uses open addressing to avoid an allocation
+/// per entry.
 class PackTable {
  public:
   [[nodiscard]] const PackEntry* find(const ObjectId& id) const noexcept;
   /// REQUIRES: find(entry.id) == nullptr.
   void insert(const PackEntry& entry);
-  /// In the order they were inserted: by offset.
+  /// The entries in insertion order, which is also offset order.
   [[nodiscard]] const std::vector<PackEntry>& entries() const noexcept { return entries_; }
-  /// Makes room for so many in one step.
+  /// Reserves capacity for `count` entries.
   void reserve(std::size_t count);
   [[nodiscard]] std::size_t size() const noexcept { return entries_.size(); }
   void clear() noexcept;
@@ -63,18 +65,18 @@ class PackTable {
   void rehash(std::size_t slots);
   void place(std::uint32_t index) noexcept;
   std::vector<PackEntry> entries_;
-  // Their number is a power of two, and at most half are in use. The low bits of a slot are an
-  // index + 1 into entries_. The others are of the id's hash, so that a search skips other ids
-  // without a cache miss.
+  // The number of slots is a power of two, and at most half are in use. The low bits of a slot hold
+  // an index into entries_, plus 1. The high bits come from the ID's hash, so a lookup can skip
+  // other IDs without a cache miss.
   std::vector<std::uint32_t> slots_;
 };
 
-/// What a new object shares with an older version of itself that lies in the same pack.
+/// Describes what a new object has in common with an earlier version in the same pack.
 struct DeltaBase {
   PackPlace place;
-  std::uint64_t size = 0;  ///< of the base
-  std::size_t prefix = 0;  ///< bytes equal at the beginning
-  std::size_t suffix = 0;  ///< bytes equal at the end; prefix + suffix <= either size
+  std::uint64_t size = 0;  ///< size of the base object
+  std::size_t prefix = 0;  ///< length of the common prefix
+  std::size_t suffix = 0;  ///< length of the common suffix; never overlaps the prefix
 };
 
 /// A pack ready to be published.
@@ -84,46 +86,48 @@ struct FinishedPack {
   std::size_t objects = 0;
 };
 
+/// Accumulates objects in the open pack. Not thread-safe.
 class PackBuilder {
  public:
   PackBuilder() = default;
 
-  /// From now on a large pack is streamed to a file. REQUIRES: object_count() == 0.
+  /// Makes the builder spill large packs to a file. REQUIRES: object_count() == 0.
   void spool_to(PackSpool spool) {
     assert(object_count() == 0);
     stream_ = PackStream(std::move(spool));
   }
-  /// Why the file cannot be written, if so. A caller that adds much looks here now and then, and
-  /// gives up.
+  /// The error from writing the spool file, if any. Callers that add many objects should check it
+  /// periodically and stop.
   [[nodiscard]] const std::optional<IoError>& failure() const noexcept { return stream_.failure(); }
 
-  /// From now on commits are compressed: for packs in which they have long messages. read() is not
-  /// to be called then. (Trees are mostly ids.)
+  /// Enables compression of commits, for packs with long commit messages. Trees consist mostly of
+  /// IDs and would not shrink. read() must not be used afterwards.
   void compress_commits() noexcept { compresses_ = true; }
 
-  /// Number of the pack that is being filled, from 1; reset() begins the next.
+  /// The serial number of the open pack. Starts at 1 and is incremented by reset().
   [[nodiscard]] std::uint64_t serial() const noexcept { return serial_; }
   [[nodiscard]] std::size_t object_count() const noexcept { return table_.size(); }
   [[nodiscard]] std::uint64_t bytes() const noexcept { return stream_.size(); }
 
-  /// Where the object lies in this pack, if it does.
+  /// Returns the location of an object, or nullopt if it is not in this pack.
   [[nodiscard]] std::optional<PackPlace> find(const ObjectId& id) const noexcept;
-  /// Adds an object unless the pack has it: a delta where `base` is in this pack and a delta pays.
+  /// Adds an object unless it is already in the pack. Stores it as a delta if `base` is in this
+  /// pack and the delta is sufficiently smaller.
   PackPlace add(const ObjectId& id, ObjectType type, std::string_view data,
                 const DeltaBase* base = nullptr);
-  /// The bytes of an object of this pack; nothing if it is not here.
+  /// Reads an object into `out` and returns its type, or nullopt if it is not in this pack.
   [[nodiscard]] std::optional<ObjectType> read(const ObjectId& id, std::string& out) const;
 
-  /// The files' contents, of which the pack's bytes are valid until add() or reset(). The builder
-  /// goes on as it is, so that a failed write can be tried again. Error: kIo.
+  /// Returns the pack and its index. The pack's bytes are valid until add() or reset(). The builder
+  /// keeps its contents, so a failed write can be retried. Error: kIo.
   [[nodiscard]] HistoryResult<FinishedPack> finish(ObjectHasher& hasher);
-  /// Begins a new, empty pack.
+  /// Starts a new, empty pack.
   void reset();
-  /// Gives back the memory of packs before, unless one is being filled.
+  /// Frees the buffers left over from earlier packs. Does nothing unless the open pack is empty.
   void shrink() noexcept;
 
  private:
-  // An entry's bytes and whatever follows them.
+  // Returns the bytes of the entry at `offset`, possibly followed by those of later entries.
   [[nodiscard]] std::optional<std::string_view> entry_bytes(std::uint64_t offset,
                                                             std::string& room) const;
 

@@ -1,4 +1,5 @@
-// A finished pack of ours, read for copying: its index and its entries' headers.
+// Parses the index and entry headers of a pack written by vxenstored, so that its entries can be
+// copied during compaction.
 #pragma once
 
 #include <cstdint>
@@ -12,18 +13,18 @@
 
 namespace vxs::store {
 
-/// Parses an index (version 2): the entries in the order of the pack. Nothing if the bytes are no
-/// such index.
+/// Parses a version 2 pack index and returns its entries sorted by offset. Returns nullopt if the
+/// index is malformed.
 [[nodiscard]] std::optional<std::vector<PackEntry>> parse_pack_index(std::string_view index);
 
-/// An entry's header.
+/// The header of a pack entry.
 struct EntryHeader {
-  unsigned type = 0;           ///< 1 commit, 2 tree, 3 blob, 6 delta to an offset
-  std::uint64_t size = 0;      ///< of the inflated data
-  std::uint64_t distance = 0;  ///< to a delta's base
-  std::size_t length = 0;      ///< of the header
+  unsigned type = 0;           ///< 1 commit, 2 tree, 3 blob, 6 OFS_DELTA
+  std::uint64_t size = 0;      ///< uncompressed size of the data
+  std::uint64_t distance = 0;  ///< for a delta, the distance back to its base
+  std::size_t length = 0;      ///< length of the header in bytes
 };
-/// Nothing for a cut header or a type we never write.
+/// Returns nullopt if the header is truncated or has a type that vxenstored never writes.
 [[nodiscard]] std::optional<EntryHeader> parse_entry_header(std::string_view entry) noexcept;
 
 }  // namespace vxs::store

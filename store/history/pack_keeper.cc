@@ -19,28 +19,30 @@
 namespace vxs::store {
 namespace {
 
-// Geometric up to the largest pack there is, so that an object is copied once for each tier however
-// long the history grows: what fills a tier makes a pack of the next, however small its packs are.
+// The tiers grow geometrically up to the largest pack size, so an object is copied once per tier
+// regardless of the length of the history. Merging a full tier yields a pack of the next tier,
+// however small the inputs are.
 constexpr std::array<std::uint64_t, 3> kTierLimits{32U << 10U, 768U << 10U, 8U << 20U};
-/// So many packs of a tier become one of the next. What 5 changes a second make in ten seconds
-/// begins in the second tier: it is copied after four minutes, and when the epoch ends.
+/// The number of packs in each tier that triggers a merge. At 5 changes per second, the pack
+/// published every ten seconds starts in the second tier. It is copied after four minutes and again
+/// at the end of the epoch.
 constexpr std::array<std::size_t, kTierLimits.size() + 1> kPacksOfTier{8, 24, 14, 7};
 static_assert(kTierLimits[0] * kPacksOfTier[1] >= kTierLimits[1] &&
               kTierLimits[1] * kPacksOfTier[2] >= kTierLimits[2]);
 constexpr std::uint64_t kFullPack = 256U << 20U;
-/// A full pack is this part of the size that all may have.
+/// A pack is also full when it reaches 1/kFullPackDivisor of the size limit.
 constexpr std::uint64_t kFullPacks = 32;
-// Beyond so many to be joined, one tier is due.
+// If more packs than this await compaction, at least one tier must be merged.
 constexpr std::size_t kTooMany =
     std::accumulate(kPacksOfTier.begin(), kPacksOfTier.end(), std::size_t{0}) - kPacksOfTier.size();
 static_assert(kTooMany < PackKeeper::kMostPacks);
 constexpr std::uint64_t kIndexBytesOfObject = 28;
 constexpr std::uint64_t kIndexBytesBesides = 1072;
-// So much is copied at a time: new records wait for it.
+// Bytes copied per step. Bounded because new records wait for the step to finish.
 constexpr std::uint64_t kBytesPerStep = 8U << 20U;
 constexpr std::chrono::seconds kLookPause{1};
 
-/// No more packs come to it.
+/// Returns true if no more packs will be added to the group.
 bool has_ended(std::string_view stretch) noexcept {
   return stretch.starts_with(kEpoch) || stretch.starts_with(kPin);
 }
@@ -59,7 +61,7 @@ std::int64_t epoch_seconds() {
       .count();
 }
 
-/// What the list of superseded packs ("<name> <deadline>" lines) says of a pack.
+/// Looks up a pack's deadline in a list of superseded packs, which has "<name> <deadline>" lines.
 std::optional<std::int64_t> deadline_of(std::string_view list, std::string_view name) {
   for (std::string_view rest = list; !rest.empty();) {
     const std::string_view line = rest.substr(0, rest.find('\n'));
@@ -84,8 +86,8 @@ struct PackKeeper::Joining {
       : names(std::move(which)), merge(std::move(into)) {}
   std::vector<std::string> names;
   PackMerge merge;
-  std::size_t next = 0;    // of names
-  bool has_begun = false;  // to copy that one
+  std::size_t next = 0;    // index into `names` of the current input
+  bool has_begun = false;  // true once that input has been opened
 };
 
 PackKeeper::PackKeeper(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory,
@@ -104,7 +106,7 @@ HistoryResult<void> PackKeeper::open() {
   if (auto done = times_.open(); !done) return done;
   auto names = files_.pack_names();
   if (!names) return tl::unexpected(names.error());
-  std::ranges::sort(*names);  // what is joined again after a crash is the same pack again
+  std::ranges::sort(*names);  // makes a merge repeated after a crash produce the same pack
   const auto listed = files_.read_own("obsolete");
   if (!listed) return tl::unexpected(listed.error());
   const auto joined = files_.read_own("repack-state");
@@ -119,8 +121,8 @@ HistoryResult<void> PackKeeper::open() {
     auto deadline = deadline_of(*listed, name);
     if (!deadline && is_published && name != newest) deadline = deadline_of(*joined, name);
     if (deadline) {
-      // What it had left, or how long readers were waited for; within bounds whatever clock was
-      // set.
+      // Restore the remaining grace period or, if negative, the time already spent waiting for
+      // readers. Clamp it in case the system clock was changed.
       const auto left = std::clamp(*deadline - epoch_seconds(), -kPatienceSeconds, kGraceSeconds);
       obsolete_.push_back({std::move(name), Clock::now() + std::chrono::seconds(left), *deadline,
                            bytes.value_or(0)});
@@ -148,9 +150,9 @@ HistoryResult<std::uint64_t> PackKeeper::size_of(const std::string& name, std::s
 void PackKeeper::added(const FinishedPack& pack, std::int64_t since, std::string_view stretch) {
   std::string name = "pack-" + pack.pack.checksum.hex();
   if (std::ranges::find(packs_, name, &Pack::name) != packs_.end()) return;
-  // Where it cannot be written, `vxs retention` does not know.
+  // Ignore errors: only `vxs retention` uses this time.
   if (bytes_of(stretch) == 0) (void)times_.begin(stretch, since);
-  // A pack that was superseded may be written again, byte for byte, after a crash.
+  // After a crash, a superseded pack may be written again with identical contents.
   std::erase_if(obsolete_, [&](const Obsolete& old) { return old.name == name; });
   packs_.push_back({std::move(name), pack.pack.size, pack.objects, false, std::string(stretch)});
 }
@@ -239,7 +241,7 @@ HistoryResult<bool> PackKeeper::join_next(Clock::time_point now) {
 
 void PackKeeper::shorten_grace(Clock::time_point now) noexcept {
   std::uint64_t bytes = 0;
-  for (Obsolete& old : obsolete_ | std::views::reverse) {  // the newest is last
+  for (Obsolete& old : obsolete_ | std::views::reverse) {  // newest first
     bytes += old.bytes;
     if (bytes > std::min(kMostSuperseded, full_pack())) old.until = std::min(old.until, now);
   }
@@ -253,7 +255,7 @@ HistoryResult<bool> PackKeeper::remove_due(Clock::time_point now) {
   if (!any_until(now)) return false;
   const Clock::time_point until = is_being_read(now) ? now - kPatience : now;
   if (!any_until(until)) return false;
-  // Where somebody's git wrote one, it names packs that go now.
+  // An administrator may have created a multi-pack-index, which would refer to the deleted packs.
   if (const auto gone = files_.remove("objects/pack/multi-pack-index"); !gone) {
     return tl::unexpected(gone.error());
   }
@@ -262,7 +264,7 @@ HistoryResult<bool> PackKeeper::remove_due(Clock::time_point now) {
       ++i;
       continue;
     }
-    // The index first: without it a pack is nothing, and the next start removes it.
+    // Delete the index first. Git ignores a pack without one, and the next start-up removes it.
     for (const char* suffix : {".idx", ".pack", ".keep"}) {
       const auto done = files_.remove("objects/pack/" + obsolete_[i].name + suffix);
       if (!done) return tl::unexpected(done.error());
@@ -286,7 +288,7 @@ bool PackKeeper::is_settled(const Pack& pack) const noexcept {
 }
 
 std::size_t PackKeeper::unsettled_count() const noexcept {
-  // Of a stretch that has ended one remains.
+  // A sealed group is compacted into one pack, which does not count towards the backlog.
   std::set<std::string_view> ended;
   std::size_t count = 0;
   for (const Pack& pack : packs_) {
@@ -314,10 +316,10 @@ std::vector<std::string> PackKeeper::choose() const {
   };
   for (const Pack& pack : packs_) {
     if (is_settled(pack)) continue;
-    const bool is_last = has_ended(pack.stretch);  // no more packs come to it: all become one
+    const bool is_last = has_ended(pack.stretch);  // merge the whole group into one pack
     const std::size_t number = is_last ? 0 : tier_of(pack.bytes);
     Tier& tier = tiers[{pack.stretch, number}];
-    // All that there is room for, so that none is copied twice.
+    // Include as many packs as there is space for, so that none is copied twice.
     if (is_last && !tier.names.empty() &&
         !fits(tier.bytes + pack.bytes, tier.objects + pack.objects)) {
       continue;
@@ -325,12 +327,12 @@ std::vector<std::string> PackKeeper::choose() const {
     tier.names.push_back(pack.name);
     tier.bytes += pack.bytes;
     tier.objects += pack.objects;
-    // What fills a pack is joined as well: one pack alone never does.
+    // Also merge when the inputs add up to a full pack. A single input never does.
     const bool is_due = (!is_last && tier.names.size() == kPacksOfTier.at(number)) ||
                         tier.bytes > full_pack() || tier.objects > most_objects_ / 2;
     if (!is_due) continue;
-    // The old packs stay for a while beside the new one. Where there is no room for both, smaller
-    // ones are joined meanwhile.
+    // The inputs coexist with the merged pack during the grace period. If there is not enough space
+    // for both, look for smaller packs to merge instead.
     if (fits(tier.bytes, tier.objects)) return std::move(tier.names);
     tier = {};
   }
@@ -338,7 +340,8 @@ std::vector<std::string> PackKeeper::choose() const {
     if (!has_ended(key.first) || tier.names.size() < 2) continue;
     if (fits(tier.bytes, tier.objects)) return std::move(tier.names);
   }
-  // Several lines grow at once: none of them may have filled a tier, and all together are too many.
+  // Several pack groups grow at the same time, so there can be too many packs overall although no
+  // tier is full. Merge the tier with the most packs.
   if (tiers.empty() || unsettled_count() <= kTooMany) return {};
   const auto count = [](const auto& entry) { return entry.second.names.size(); };
   Tier& largest = std::ranges::max_element(tiers, {}, count)->second;
@@ -378,10 +381,11 @@ HistoryResult<bool> PackKeeper::join_some(Clock::time_point now) {
   }
   const auto merged = joining.merge.finish();
   if (!merged) return tl::unexpected(merged.error());
-  // What open() took from the note of the join before is in that one only.
+  // Persist any entries that open() recovered from repack-state before that file is overwritten.
   if (auto done = write_obsolete(); !done) return tl::unexpected(done.error());
-  // For an open() after a death between these two steps. Joined again in another order they would
-  // be another pack, and full ones stay for good.
+  // Record the merge, in case of a crash between publishing the new pack and superseding its
+  // inputs. Merging them again in another order would create a duplicate pack, and a full pack is
+  // never merged away.
   std::string note = "pack-" + merged->pack.checksum.hex() + '\n';
   for (const std::string& name : joining.names) {
     note += name + ' ' + std::to_string(epoch_seconds() + kGraceSeconds) + '\n';
@@ -389,7 +393,7 @@ HistoryResult<bool> PackKeeper::join_some(Clock::time_point now) {
   if (auto done = files_.write_own("repack-state", note, false); !done) {
     return tl::unexpected(done.error());
   }
-  // It may have got its name while it was joined.
+  // Look up the group now, because it may have been sealed during the merge.
   const std::string stretch = std::ranges::find(packs_, joining.names[0], &Pack::name)->stretch;
   if (auto done = files_.publish_pack(*merged, stretch); !done) {
     return tl::unexpected(done.error());
@@ -429,7 +433,7 @@ HistoryResult<void> PackKeeper::replace(const std::vector<std::string>& names,
       obsolete_.push_back({name, now + kGrace, epoch_seconds() + kGraceSeconds, bytes});
     }
   }
-  // It may be there already: joined before, by a daemon that died before it could note it.
+  // The pack may already be listed if a previous daemon crashed before recording the same merge.
   std::erase_if(packs_, [&](const Pack& pack) { return pack.name == merged_name; });
   packs_.insert(packs_.begin(),
                 Pack{merged_name, merged.pack.size, merged.objects, false, std::move(stretch)});
@@ -463,7 +467,7 @@ HistoryResult<void> PackKeeper::write_obsolete() {
   for (const Obsolete& old : obsolete_) {
     text += old.name + ' ' + std::to_string(old.deadline) + '\n';
   }
-  // If a power cut takes it, packs that were superseded are joined once more.
+  // No fsync is needed: if a power failure loses the file, the superseded packs are merged again.
   return files_.write_own("obsolete", text, false);
 }
 

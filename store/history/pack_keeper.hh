@@ -1,6 +1,6 @@
-// Keeps the number of packs small: small packs are copied into larger ones, in
-// tiers; the old ones go after a grace, so that a clone in flight finishes. Packs of different
-// stretches of history are never joined, so that a stretch can go by itself.
+// Pack compaction. Keeps the number of packs low by merging small packs into larger ones, in size
+// tiers. Superseded packs are deleted after a grace period, so that a running clone can finish.
+// Packs of different pack groups are never merged, so each group can be deleted independently.
 #pragma once
 
 #include <chrono>
@@ -18,64 +18,68 @@
 
 namespace vxs::store {
 
+/// Not thread-safe.
 class PackKeeper {
  public:
   using Clock = std::chrono::steady_clock;
-  /// A superseded pack stays this long, and then for as long as git reads the repository: fsck
-  /// fails if a pack that was there at its beginning is gone when it comes to it (measured). But no
-  /// longer than kPatience more.
+  /// A superseded pack is kept for kGracePeriod, and after that for as long as a git process is
+  /// reading the repository, up to kMaxReaderWait. This is needed because git fsck fails if a pack
+  /// that existed when it started is deleted before it is read.
   static constexpr std::chrono::minutes kGrace{5};
   static constexpr std::chrono::minutes kPatience{60};
-  /// Where superseded packs take more than this, the oldest are not left their grace: each byte is
-  /// copied up to four times, and all of that may be within five minutes. Readers are waited for.
+  /// If superseded packs exceed this size, the oldest ones lose their grace period. Each byte is
+  /// copied up to four times, possibly all within one grace period. Deletion still waits for
+  /// readers.
   static constexpr std::uint64_t kMostSuperseded = 48U << 20U;
-  /// There are never more packs that are yet to be joined, unless there is no room to join them.
+  /// Maximum number of packs awaiting compaction. Exceeded only if there is no space to merge them.
   static constexpr std::size_t kMostPacks = 64;
-  /// Packs are not joined to one of more objects: a merge takes 80 bytes of memory for each. One of
-  /// half as many is full, and stays for good.
+  /// Maximum number of objects in a merged pack; a merge needs 80 bytes of memory per object. A
+  /// pack with more than half this number is considered full and is never merged again.
   static constexpr std::size_t kMostObjects = 2'000'000;
 
-  /// A merge keeps `pack_memory` bytes of the new pack in memory, the rest in a file.
+  /// A merge buffers up to `pack_memory` bytes of the new pack and spills the rest to a file.
+  /// `files` and `objects` must outlive this object.
   PackKeeper(RepositoryFiles& files, ObjectStore& objects, std::size_t pack_memory = 4U << 20U,
              std::size_t most_objects = kMostObjects);
   ~PackKeeper();
   PackKeeper(const PackKeeper&) = delete;
   PackKeeper& operator=(const PackKeeper&) = delete;
 
-  /// Reads what packs there are. Error: kIo.
+  /// Loads the list of packs from the repository. Error: kIo.
   [[nodiscard]] HistoryResult<void> open();
-  /// A pack became visible, whose first commit was made at `since`, s. `stretch`: to which its
-  /// objects belong; "": the one that main is in.
+  /// Registers a newly published pack. `first_commit_time` is in seconds since the Unix epoch. An
+  /// empty `pack_group` means the current group of main.
   void added(const FinishedPack& pack, std::int64_t since, std::string_view stretch = {});
-  /// Gives the stretch that main is in a name: packs that come next are of another. Error: kIo.
+  /// Names the current pack group of main, so that later packs start a new group. Error: kIo.
   [[nodiscard]] HistoryResult<void> end_stretch(const std::string& name);
-  /// The packs of a stretch are superseded from now on. Error: kIo.
+  /// Marks all packs of a group as superseded. Error: kIo.
   [[nodiscard]] HistoryResult<void> drop_stretch(std::string_view name,
                                                  Clock::time_point now = Clock::now());
-  /// Name and stretch of each pack that readers need.
+  /// Returns the name and pack group of each live (not superseded) pack.
   [[nodiscard]] std::vector<std::pair<std::string, std::string>> packs() const;
-  /// Names of stretches that have packs, sorted.
+  /// Returns the sorted names of all named pack groups that have packs.
   [[nodiscard]] std::vector<std::string> stretches() const;
-  /// What the packs of a stretch take, with their indexes.
+  /// The size of a group's packs, including their indexes.
   [[nodiscard]] std::uint64_t bytes_of(std::string_view stretch) const noexcept;
-  /// What all packs take, without and with those that wait for their removal.
+  /// The total size of the packs. bytes_in_use() excludes superseded packs; bytes() includes them.
   [[nodiscard]] std::uint64_t bytes_in_use() const noexcept;
   [[nodiscard]] std::uint64_t bytes() const noexcept;
-  /// All packs together are to stay below `size`: joining them takes a sixteenth of it at most.
+  /// Sets the limit for the total size of the packs (0: unlimited). A merge uses at most 1/16 of
+  /// it.
   void hold(std::uint64_t size) noexcept { size_ = size; }
   [[nodiscard]] bool is_above_size() const { return size_ != 0 && bytes_in_use() > size_; }
-  /// Call it after each pack while step() is not being called. Joins some packs when nearly
-  /// kMostPacks wait to be joined. True: there are still so many, so call it again before the next
-  /// pack. Errors as step().
+  /// Call this after publishing each pack if step() is not being called. Does some compaction when
+  /// nearly kMaxPacks packs are waiting for it. Returns true if the backlog is still too large;
+  /// call it again before publishing the next pack. Errors: same as step().
   [[nodiscard]] HistoryResult<bool> make_room(Clock::time_point now = Clock::now());
-  /// One bounded step (a piece of a merge, or the removal of what is due); false when there was
-  /// nothing to do. Errors: kIo; kDamaged once for each damaged pack, which is left alone from then
-  /// on.
+  /// Does a bounded amount of work: deletes expired packs or advances a merge. Returns false if
+  /// there was nothing to do. Errors: kIo; kDamaged once per corrupt pack, which is then excluded
+  /// from compaction.
   [[nodiscard]] HistoryResult<bool> step(Clock::time_point now = Clock::now());
-  /// The part of step() that makes room, and needs none. True if something was removed. Errors as
-  /// step().
+  /// Deletes superseded packs whose grace period is over. This is the part of step() that frees
+  /// disk space without needing any. Returns true if a pack was deleted. Errors: same as step().
   [[nodiscard]] HistoryResult<bool> remove_due(Clock::time_point now = Clock::now());
-  /// Packs that readers need; superseded ones are not counted.
+  /// The number of live packs, excluding superseded ones.
   [[nodiscard]] std::size_t pack_count() const noexcept { return packs_.size(); }
 
  private:
@@ -83,55 +87,59 @@ class PackKeeper {
     std::string name;  // "pack-<hex>"
     std::uint64_t bytes = 0;
     std::size_t objects = 0;
-    bool untouchable = false;  // damaged, not whole, or not written by us
-    std::string stretch{};     // "": the one that main is in
+    bool untouchable = false;  // never merged: corrupt, incomplete or not written by vxenstored
+    std::string stretch{};     // empty for the current group of main
   };
   struct Obsolete {
     std::string name;
     Clock::time_point until;
-    std::int64_t deadline = 0;  // the same as seconds since the epoch, for the next open()
+    std::int64_t deadline = 0;  // the expiry as Unix time, persisted for the next open()
     std::uint64_t bytes = 0;
   };
 
-  /// Whether it is never to be joined (again).
+  /// Returns true if the pack will never be merged (again).
   [[nodiscard]] bool is_settled(const Pack& pack) const noexcept;
   [[nodiscard]] std::size_t unsettled_count() const noexcept;
-  /// The next packs to be joined; none if nothing is due, or fits the disk.
+  /// Returns the packs to merge next. The result is empty if no merge is due or space is
+  /// insufficient.
   [[nodiscard]] std::vector<std::string> choose() const;
   [[nodiscard]] bool has_room(std::uint64_t bytes) const;
-  /// A pack above this is full: its copy takes as much of the disk again until the grace is over.
+  /// A pack above this size is not merged again, because a copy doubles its disk usage until the
+  /// grace period ends.
   [[nodiscard]] std::uint64_t full_pack() const noexcept;
   HistoryResult<std::uint64_t> size_of(const std::string& name, std::string_view suffix);
   struct Joining;
   HistoryResult<void> begin_joining(std::vector<std::string> names);
-  /// A piece of the merge that was begun, or of the next one. False: there is nothing to join.
+  /// Advances the current merge, or starts the next one. Returns false if there is nothing to
+  /// merge.
   HistoryResult<bool> join_next(Clock::time_point now);
-  /// True: it is done. REQUIRES: joining_, which an error ends.
+  /// Returns true when the merge is complete. Resets compaction_ on completion or error. REQUIRES:
+  /// compaction_ is set.
   HistoryResult<bool> go_on_joining(Clock::time_point now);
   HistoryResult<bool> join_some(Clock::time_point now);
-  /// True: the pack was copied.
+  /// Copies up to `budget` bytes and subtracts them from it. Returns true at the end of the pack.
   HistoryResult<bool> copy(const std::string& name, std::uint64_t& left);
   HistoryResult<void> replace(const std::vector<std::string>& names, const FinishedPack& merged,
                               Clock::time_point now);
   [[nodiscard]] std::string path_of(const std::string& name, std::string_view suffix) const;
   void set_aside(const std::string& name);
   tl::unexpected<HistoryError> cannot_read(const std::string& name, const IoError& error);
-  /// Ends the grace of what is beyond kMostSuperseded.
+  /// Ends the grace period of the oldest packs if the total exceeds kMaxSupersededBytes.
   void shorten_grace(Clock::time_point now) noexcept;
-  /// By git, now or a moment ago.
+  /// Returns true if a git process is reading the repository, or was within the last second.
   bool is_being_read(Clock::time_point now);
   HistoryResult<void> write_obsolete();
 
   RepositoryFiles& files_;
   ObjectStore& objects_;
   StretchTimes times_;
-  std::vector<Pack> packs_;  // oldest first, as far as known
+  std::vector<Pack> packs_;  // oldest first, where the age is known
   std::vector<Obsolete> obsolete_;
-  std::unique_ptr<Joining> joining_;  // packs of packs_ that become one
+  std::unique_ptr<Joining> joining_;  // the merge in progress; its inputs are still in packs_
   std::size_t pack_memory_;
   std::size_t most_objects_;
-  std::uint64_t size_ = 0;        // 0: any
-  Clock::time_point look_due_{};  // for readers
+  std::uint64_t size_ = 0;        // 0: unlimited
+  Clock::time_point look_due_{};  // when to check for git readers again
 };
 
 }  // namespace vxs::store

@@ -82,7 +82,7 @@ HistoryResult<void> PackMerge::copy_entry(const PackEntry& entry, std::string_vi
       return damaged("cannot compact " + source_.name + ": object " + entry.id.hex() +
                      " has no delta base");
     }
-    // The base comes earlier in its pack, so it has been copied, from here or from another pack.
+    // A base precedes its delta, so it has already been copied from this pack or an earlier input.
     const PackEntry* base = table_.find(base_at->id);
     if (base == nullptr)
       return damaged("cannot compact " + source_.name + ": a delta precedes its base");

@@ -1,4 +1,4 @@
-// Several packs made one by copying entries as they are.
+// Merges several packs into one by copying their entries without recompressing them.
 #pragma once
 
 #include <cstdint>
@@ -11,26 +11,27 @@
 
 namespace vxs::store {
 
-/// Joins packs; an object that several have is copied once. Deltas stay deltas (their distance is
-/// written anew where something between has gone); only where joining makes a chain longer than
-/// kMaxMergedDepth is an object written whole.
+/// Objects that occur in several inputs are copied once. Deltas remain deltas, and their base
+/// distance is re-encoded if it has changed. A delta is expanded to a full object only if its chain
+/// would exceed kMaxMergedDepth. Not thread-safe.
 class PackMerge {
  public:
   static constexpr std::uint32_t kMaxMergedDepth = 2 * kMaxDeltaDepth;
 
-  /// In memory: 48 bytes for each object of all packs, and what `spool` says of their bytes.
+  /// Uses 48 bytes of memory per input object, plus the buffer configured in `spool`.
   PackMerge(ObjectStore& objects, PackSpool spool);
 
-  /// So many objects will come in all, as the indexes say.
+  /// Reserves capacity for the total number of objects in the inputs.
   void expect(std::size_t objects) { table_.reserve(objects); }
-  /// The next pack to copy. Errors, after which the merge must be given up: kDamaged (or not
-  /// written by us), kIo.
+  /// Starts on the next input pack; `index` is the contents of its index file. Errors: kIo, or
+  /// kDamaged if the pack is corrupt or was not written by vxenstored. After an error the merge
+  /// must be discarded.
   [[nodiscard]] HistoryResult<void> begin(std::string name, std::unique_ptr<EnvFile> pack,
                                           std::string_view index);
-  /// Copies entries, each checked against its CRC, until `left` bytes were copied, which it counts
-  /// down to 0, or the pack ends: then true. Errors as begin().
+  /// Copies entries, verifying their CRCs and subtracting their sizes from `budget`, until the
+  /// budget is 0 or the input ends. Returns true at the end of the input. Errors: same as begin().
   [[nodiscard]] HistoryResult<bool> copy(std::uint64_t& left);
-  /// What was copied is on its way to the disk: finish() has less to wait for. Errors as begin().
+  /// Syncs the data spilled so far, which shortens the sync in finish(). Error: kIo.
   [[nodiscard]] HistoryResult<void> sync();
   [[nodiscard]] HistoryResult<FinishedPack> finish();
 
@@ -40,13 +41,13 @@ class PackMerge {
                                       std::uint64_t size, const PackEntry& base);
   HistoryResult<PackEntry> write_whole(const PackEntry& entry);
 
-  // The pack that is being read.
+  // The current input pack.
   struct Source {
     std::string name;
     std::unique_ptr<EnvFile> pack;
-    std::vector<PackEntry> entries;  // by offset
-    std::size_t next = 0;            // of entries
-    std::uint64_t end = 0;           // of the last one
+    std::vector<PackEntry> entries;  // sorted by offset
+    std::size_t next = 0;            // index of the next entry to copy
+    std::uint64_t end = 0;           // end offset of the last entry
   };
   HistoryResult<std::string_view> read(std::uint64_t offset, std::uint64_t size);
   HistoryResult<void> copy_entry(const PackEntry& entry, std::string_view bytes);

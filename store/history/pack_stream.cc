@@ -27,12 +27,12 @@ PackStream::~PackStream() {
 void PackStream::reset() {
   if (file_ != nullptr) {
     file_.reset();
-    // What cannot be removed now is replaced by the next spill, or removed at the next start.
+    // If this fails, the next spill replaces the file or the next start-up removes it.
     if (spool_.env->exists(spool_.path)) (void)spool_.env->remove_file(spool_.path);
   }
   failure_.reset();
   tail_at_ = 0;
-  // A large pack's memory is given back.
+  // Free the memory used by a large pack.
   if (tail_.capacity() > spool_.memory) std::string().swap(tail_);
   tail_ = kEmptyHeader;
 }

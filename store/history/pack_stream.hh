@@ -1,4 +1,5 @@
-// The bytes of a pack as they are made: in memory while they are few, in a file beyond that.
+// The output buffer for a pack under construction. Small packs stay in memory; larger ones spill to
+// a temporary file. Not thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -13,52 +14,55 @@
 
 namespace vxs::store {
 
-/// Where a stream's file goes and how much stays in memory.
+/// Configures where and when a PackStream spills to disk.
 struct PackSpool {
-  Env* env = nullptr;  ///< nullptr: everything stays in memory
-  std::string path;    ///< of the file; whatever is there is replaced
+  Env* env = nullptr;  ///< nullptr: never spill
+  std::string path;    ///< the spool file; an existing file is replaced
   std::size_t memory = 16U << 20U;
   bool sync = false;  ///< fsync in finish()
 };
 
 class PackStream {
  public:
-  /// A pack of no objects.
+  /// Creates an empty pack.
   explicit PackStream(PackSpool spool = {});
   ~PackStream();
   PackStream(PackStream&&) noexcept = default;
   PackStream& operator=(PackStream&&) noexcept = default;
 
-  /// Append the next entry here, whole, then call spill_if_large().
+  /// The in-memory end of the pack. Append one complete entry to it, then call spill_if_large().
   [[nodiscard]] std::string& tail() noexcept { return tail_; }
   /// Offset of the next byte.
   [[nodiscard]] std::uint64_t size() const noexcept { return tail_at_ + tail_.size(); }
-  /// Moves what is too much into the file. A failure is kept for finish(); until then the bytes
-  /// stay in memory.
+  /// Moves the buffered data to the spool file if it exceeds the memory limit. After an error the
+  /// data stays in memory until finish() retries.
   void spill_if_large();
-  /// What went wrong with the file; finish() tries again.
+  /// The error from the last spill, if any. finish() retries the write.
   [[nodiscard]] const std::optional<IoError>& failure() const noexcept { return failure_; }
-  /// Syncs what is in the file, if finish() would. After an error the stream must be given up.
+  /// Syncs the spool file if PackSpool::sync is set. After an error the stream must be discarded.
   [[nodiscard]] IoResult<void> sync();
-  /// The bytes from `offset` on (at least `size`; `room` may hold them). REQUIRES: an entry
-  /// begins at `offset` and has `size` bytes. Nothing if the file cannot be read.
+  /// Returns at least `size` bytes starting at `offset`, or nullopt if the spool file cannot be
+  /// read. The result may point into `buffer`. REQUIRES: an entry of at least `size` bytes starts
+  /// at `offset`.
   [[nodiscard]] std::optional<std::string_view> read(std::uint64_t offset, std::size_t size,
                                                      std::string& room) const;
-  /// True if an entry at `offset` is in memory.
+  /// Returns true if the entry at `offset` has not been spilled.
   [[nodiscard]] bool in_memory(std::uint64_t offset) const noexcept { return offset >= tail_at_; }
 
   struct Finished {
-    /// The pack up to its checksum, unless it lies in a file. Valid until the stream changes.
+    /// The pack without its trailing checksum; empty if it was spooled. Valid until the stream
+    /// changes.
     std::string_view bytes;
-    std::string spooled;  ///< that file, complete; "" otherwise
+    std::string spooled;  ///< path of the complete pack file if it was spooled, otherwise empty
     std::uint64_t size = 0;
     ObjectId checksum;
   };
-  /// The pack as it is now. The stream goes on as it is. Error: kIo.
+  /// Completes the header and checksum for the current contents. The stream remains usable. Error:
+  /// kIo.
   [[nodiscard]] HistoryResult<Finished> finish(std::uint32_t objects, ObjectHasher& hasher);
-  /// Begins again with a pack of no objects; the file goes unless somebody renamed it.
+  /// Starts a new, empty pack. Deletes the spool file unless the caller has renamed it.
   void reset();
-  /// Gives back the memory of packs before. REQUIRES: no object since reset().
+  /// Frees the buffer left over from earlier packs. REQUIRES: nothing was appended since reset().
   void shrink() noexcept;
 
  private:

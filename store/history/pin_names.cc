@@ -11,7 +11,7 @@ namespace vxs::store {
 namespace {
 
 constexpr std::size_t kMostLetters = 100;
-/// Of a VM's name.
+/// Maximum length of the VM name within the name of a crash pin.
 constexpr std::size_t kMostLettersOfVm = 60;
 
 bool is_letter(char c) noexcept { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
@@ -19,7 +19,7 @@ bool is_of_pin_name(char c) noexcept {
   return is_letter(c) || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
 }
 
-/// The Seq at the end of a crash's name.
+/// Returns the sequence number at the end of a crash pin's name.
 Seq seq_of_crash(std::string_view name) noexcept {
   Seq seq = 0;
   const std::size_t dash = name.rfind('-');
@@ -54,7 +54,7 @@ std::vector<std::string> crash_pins_by_age(const std::vector<std::string>& names
 
 std::vector<std::string> superfluous_crash_pins(const std::vector<std::string>& names) {
   std::vector<std::string> superfluous;
-  std::map<std::string, std::size_t, std::less<>> kept;  // of each VM
+  std::map<std::string, std::size_t, std::less<>> kept;  // pins kept per VM name
   std::ptrdiff_t all = 0;
   const std::vector<std::string> crashes = crash_pins_by_age(names);
   for (const std::string& name : crashes | std::views::reverse) {

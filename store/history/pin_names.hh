@@ -1,4 +1,4 @@
-// The names of pins, and which crashes keep theirs. Pure.
+// Naming rules for pins, and the retention policy for automatic crash pins. No I/O.
 #pragma once
 
 #include <string>
@@ -9,21 +9,23 @@
 
 namespace vxs::store {
 
-/// The limit for pins made by `vxs pin`, and separately for pins of crashes.
+/// Maximum number of pins created with `vxs pin`. The same limit applies separately to crash pins.
 inline constexpr std::ptrdiff_t kMostPins = 50;
-/// The limit for crashes of VMs of one name, so that a crash loop pushes out no other pins.
+/// Maximum number of crash pins per VM name, so that a crash loop cannot evict other pins.
 inline constexpr std::size_t kMostCrashesOfVm = 3;
 
-/// True for at most 100 letters, digits, `-`, `_` and single `.` that begin with a letter: such a
-/// name is a ref's, and never a moment's.
+/// Returns true if `name` starts with a letter, has at most 100 characters, and consists of
+/// letters, digits, `-`, `_` and `.`. It must not contain ".." or end in "." or ".lock". Such a
+/// name is a valid ref name and cannot be mistaken for a sequence number or time.
 [[nodiscard]] bool is_pin_name(std::string_view name) noexcept;
 
-/// "crash-web1-1234". `vm`: as messages show its name; "": it has none.
+/// Returns a name such as "crash-web1-1234". `vm` is the VM's name as shown in commit messages, or
+/// empty if it is unnamed.
 [[nodiscard]] std::string crash_pin_name(std::string_view vm, DomId domid, Seq seq);
 
-/// Those of `names` that are of crashes, the oldest first.
+/// Returns the crash pins among `names`, oldest first.
 [[nodiscard]] std::vector<std::string> crash_pins_by_age(const std::vector<std::string>& names);
-/// Those that are beyond the limits above.
+/// Returns the crash pins among `names` that exceed the limits above. The newest pins are kept.
 [[nodiscard]] std::vector<std::string> superfluous_crash_pins(
     const std::vector<std::string>& names);
 

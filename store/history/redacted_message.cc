@@ -13,7 +13,7 @@ namespace {
 constexpr std::string_view kRequestTrailer = "Request: ";
 constexpr std::string_view kArrow = "→";
 
-/// "write /a/b 3→4" in its parts.
+/// The fields of a request such as "write /a/b 3→4".
 struct RequestWords {
   std::string_view verb, path, value;
 };
@@ -26,9 +26,10 @@ RequestWords told_request(std::string_view text) {
           text.substr(std::min(value + 1, text.size()))};
 }
 
-/// Whether a first line may tell what such a value is.
+/// Returns true if the subject might reveal the request's old or new value.
 bool may_tell(std::string_view subject, const RequestWords& request) {
-  // Of a state the line has the name: "backend to InitWait".
+  // Subjects show a Xenbus state by name ("backend to InitWait"), so searching for the value would
+  // miss it.
   if (request.path.ends_with("/state")) return true;
   const std::size_t arrow = request.value.find(kArrow);
   const std::string_view old = request.value.substr(0, arrow);
@@ -48,7 +49,7 @@ std::string redacted_value(const RequestWords& request, const Redaction& redacti
   return protocol::mask_displayed_credentials(values).append(request.value.substr(values.size()));
 }
 
-/// Reads the lines of a message, and writes them without the values.
+/// Splits a message into its subject and body, and redacts the values in the body.
 class Redacted {
  public:
   Redacted(std::string_view message, const Redaction& redaction)
@@ -56,13 +57,13 @@ class Redacted {
     for (std::string_view rest = message.substr(subject_.size()); !rest.empty();) {
       const std::string_view line = rest.substr(0, rest.find('\n', 1));
       rest.remove_prefix(line.size());
-      add(line, redaction);  // with the newline before it
+      add(line, redaction);  // `line` includes the preceding newline
     }
   }
   [[nodiscard]] bool tells() const noexcept { return tells_; }
   [[nodiscard]] std::string_view subject() const noexcept { return subject_; }
   [[nodiscard]] const std::string& rest() const noexcept { return rest_; }
-  /// "dom5: update 3 nodes under /tool"
+  /// Returns a subject without values, such as "dom5: update 3 nodes under /tool".
   [[nodiscard]] std::string short_subject(std::string_view domain) const {
     MessageParts parts;
     parts.changes = changes_;
@@ -105,7 +106,7 @@ std::string redacted_message(std::string_view message, const Redaction& redactio
   const Redacted told(branch.empty() ? message : branch, redaction);
   std::string subject(own.subject());
   if (told.tells()) {
-    // "merge transaction 7: web1 (dom1): write data/key 3→4"
+    // Keep the prefix of a subject such as "merge transaction 7: web1 (dom1): write data/key 3→4".
     const bool in_transaction = subject.starts_with("merge transaction ") ||
                                 subject.starts_with("conflict in transaction ");
     subject.resize(in_transaction ? std::min(subject.find(": ") + 2, subject.size()) : 0);

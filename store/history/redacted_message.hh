@@ -1,5 +1,5 @@
-// A commit's message without the values that are to go (docs/git-layout.md, "Removed values").
-// Pure.
+// Removes redacted values from an existing commit message (docs/git-layout.md, "Removed values").
+// No I/O.
 #pragma once
 
 #include <string>
@@ -9,9 +9,9 @@
 
 namespace vxs::store {
 
-/// The message, where `<redacted>` stands for the values that `redaction` hides. Its first line
-/// says only how many nodes changed if it could tell one of them. `branch`: of a merge, the message
-/// of the transaction's own commit as it was; else "".
+/// Returns `message` with `<redacted>` in place of the values that `redaction` hides or masks. If
+/// the subject could reveal one of them, it is replaced by a count of the changed nodes. For a
+/// merge, `branch` is the original message of the transaction's commit; otherwise it is empty.
 [[nodiscard]] std::string redacted_message(std::string_view message, const Redaction& redaction,
                                            std::string_view branch = {});
 

@@ -13,12 +13,12 @@ constexpr std::string_view kMetaFile = ".meta";
 
 bool is_directory(const TreeEntry& entry) noexcept { return entry.mode == EntryMode::kDirectory; }
 
-/// The entries of a tree in their order, beside those of a later one.
+/// Iterates over a tree's entries in step with the entries of a later version.
 class Beside {
  public:
   explicit Beside(std::string_view tree) : tree_(tree), entry_(entry_at(tree, 0)) {}
-  /// Goes on to the entry of this name and kind; nothing if there is none. Calls `pass` with those
-  /// before it.
+  /// Advances past the entry with the same name and kind as `target` and returns it, or nullopt if
+  /// there is none. Calls `on_skip` for each entry that sorts before it.
   template <typename Pass>
   std::optional<TreeEntry> find(const TreeEntry& like, Pass&& pass) {
     while (entry_ &&
@@ -168,7 +168,7 @@ HistoryResult<std::string> RedactedTree::path_of(const TreeEntry& entry, std::st
                                                  const std::string& path) {
   const std::string above = path == "/" ? path : path + '/';
   if (!is_hashed_name(entry.name)) return above + std::string(entry.name);
-  // A directory has its name in its own `.meta`, a file in the one beside it.
+  // A directory's full name is in its own `.meta`; a file's is in its parent's.
   std::string own;
   std::string text;
   if (is_directory(entry)) {

@@ -1,4 +1,4 @@
-// Trees of the repository without the values that are to go.
+// Rewrites existing Git trees without the redacted values.
 #pragma once
 
 #include <map>
@@ -12,26 +12,27 @@
 
 namespace vxs::store {
 
-/// Takes one tree after the other, and looks only at what differs from the one before.
+/// Processes the trees of successive commits and visits only the entries that differ from the
+/// previous tree. Not thread-safe.
 class RedactedTree {
  public:
-  /// Both outlive it.
+  /// `objects` and `redaction` must outlive this object.
   RedactedTree(ObjectStore& objects, const Redaction& redaction);
 
-  /// The id of `tree` where `<redacted>` stands for each value that is hidden. Adds to `to` all
-  /// that the tree before has not at the same place; nullptr: all of it is in the repository
-  /// already. Errors: kDamaged; kIo of `to`.
+  /// Returns the ID of a copy of `tree` in which each hidden value is replaced by `<redacted>`.
+  /// Adds to `pack` every object that the previous tree did not have at the same path. Pass nullptr
+  /// if all objects are already in the repository. Errors: kDamaged, or kIo from `pack`.
   [[nodiscard]] HistoryResult<ObjectId> take(const ObjectId& tree, PackBuilder* to);
-  /// The next tree is compared with the empty one.
+  /// Discards the cached state, so that the next tree is compared with the empty tree.
   void forget() { root_ = {}; }
-  /// The last tree, as it was.
+  /// The original ID of the last tree processed.
   [[nodiscard]] const ObjectId& last() const noexcept { return root_.before; }
 
  private:
-  /// A directory in which there may be such values.
+  /// Cached state of a directory that may contain values to redact.
   struct Directory {
-    ObjectId before, now;           // as it was, and as it is without them
-    std::string before_text, text;  // with the same names
+    ObjectId before, now;           // tree IDs before and after redaction
+    std::string before_text, text;  // both trees have the same entry names
     std::map<std::string, Directory, std::less<>> below;
   };
 
@@ -40,12 +41,13 @@ class RedactedTree {
   HistoryResult<ObjectId> take_directory(Directory& above, const TreeEntry& entry,
                                          const ObjectId& before, const std::string& path,
                                          PackBuilder* to);
-  /// Changes the entry if it is a value that is hidden.
+  /// Updates `entry` if its value must be hidden or masked, and adds its blob to `pack`.
   HistoryResult<void> take_file(TreeEntry& entry, std::string_view directory,
                                 const std::string& path, PackBuilder* to);
-  /// Replaces the entry of the node `path` if its value has credentials. Returns true if so.
+  /// Masks credentials in the value of the node `path`. Returns true if it changed `entry`.
   HistoryResult<bool> mask_file(TreeEntry& entry, std::string_view path, PackBuilder* to);
-  /// Of a node in the directory `path`: a long name is in a `.meta`.
+  /// Returns the Xenstore path of an entry in the directory `path`. Reads hashed names from
+  /// `.meta`.
   HistoryResult<std::string> path_of(const TreeEntry& entry, std::string_view directory,
                                      const std::string& path);
   HistoryResult<void> copy_blob(const ObjectId& id, PackBuilder* to);
@@ -53,7 +55,7 @@ class RedactedTree {
   ObjectStore& objects_;
   const Redaction& redaction_;
   const std::string redacted_text_;
-  const ObjectId redacted_, empty_;  // blobs
+  const ObjectId redacted_, empty_;  // IDs of the blobs for a redacted and an empty value
   Directory root_;
 };
 

@@ -1,4 +1,4 @@
-// The rules that keep values out of history (docs/git-layout.md, "The tree"). Pure.
+// The rules that keep secret values out of the history (docs/git-layout.md, "The tree"). No I/O.
 #pragma once
 
 #include <optional>
@@ -10,9 +10,10 @@
 
 namespace vxs::store {
 
-/// What stands in a value's place, in blobs of mode 100755 as no value escaped does.
+/// The placeholder for a redacted value. It is stored in blobs of mode 100755, where it cannot be
+/// confused with an escaped value.
 inline constexpr std::string_view kRedacted = protocol::kMask;
-/// The same where the guest that wrote it is beyond its share of history (guest_share.hh).
+/// The placeholder for a value written by a guest that is over its history quota (guest_share.hh).
 inline constexpr std::string_view kLeftOut = "<omitted>";
 
 /// Escapes a complete value for a blob of mode 100755. The result contains no '<', so a marker that
@@ -28,17 +29,17 @@ class Redaction {
   /// protocol::kCredentialsRule, which masks parts of values. Other rules are ignored.
   explicit Redaction(std::vector<std::string> rules);
 
-  /// True if this value of this node is kept out of history. An empty value tells nothing: it
-  /// stays.
+  /// Returns true if the whole value must be kept out of the history. Empty values reveal nothing
+  /// and are never hidden.
   [[nodiscard]] bool hides(std::string_view path, std::string_view value) const noexcept;
 
   /// True if credentials in the values of this node are masked.
   [[nodiscard]] bool masks(std::string_view path) const noexcept;
-  /// Returns the value with its credentials masked, or nothing if it needs no masking.
+  /// Returns the value with its credentials masked, or nullopt if it needs no masking.
   [[nodiscard]] std::optional<std::string> mask(std::string_view path,
                                                 std::string_view value) const;
 
-  /// True if a value of this node, or of one below it, may be kept out.
+  /// Returns true if the rules may hide or mask a value of this node or one of its descendants.
   [[nodiscard]] bool reaches(std::string_view path) const noexcept;
 
  private:

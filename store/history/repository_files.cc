@@ -70,7 +70,7 @@ HistoryResult<void> RepositoryFiles::clear_litter() {
 
 HistoryResult<void> RepositoryFiles::write_new(const std::string& path, const Fill& fill,
                                                bool lasting) {
-  // The file must be closed before anybody renames or removes it, and gone if it is not whole.
+  // Close the file before it is renamed or removed, and remove it if it is incomplete.
   const auto make = [&]() -> IoResult<void> {
     auto file = env_.create_file(path);
     if (!file) return tl::unexpected(file.error());
@@ -126,7 +126,7 @@ HistoryResult<void> RepositoryFiles::make_skeleton(const HistoryOptions& options
       {"HEAD", "ref: refs/heads/main\n"},
   }};
   for (const auto& [name, text] : files) {
-    // What an earlier attempt left
+    // Remove any temporary file left by an earlier attempt.
     if (const auto done = remove("vxenstored/tmp/" + flat_name(name)); !done) return done;
     if (const auto done = replace_file(name, text); !done) return done;
   }
@@ -150,7 +150,8 @@ HistoryResult<void> RepositoryFiles::clean_up() {
   };
   const auto names = pack_names();
   if (!names) return tl::unexpected(names.error());
-  // After a power cut any of the three may be there alone, of a pack that came or went.
+  // A power failure while a pack was being added or deleted can leave any subset of its three
+  // files.
   const auto is_half = [&](const std::string& name) {
     const std::size_t dot = name.rfind('.');
     const std::string_view suffix = std::string_view(name).substr(std::min(dot, name.size()));
@@ -165,7 +166,8 @@ HistoryResult<void> RepositoryFiles::clean_up() {
   };
   const auto any = [](const std::string&) { return true; };
   if (const auto done = remove_in("/vxenstored/tmp/", any); !done) return done;
-  // While a new history takes its place, a pack may have come in part: see finish_rewrite().
+  // While a rewritten history is being installed, a pack may be only partly moved. Leave it for
+  // finish_rewrite().
   const bool is_moving = env_.exists(path_ + "/vxenstored/rewrite-state");
   if (const auto done = is_moving ? HistoryResult<void>{} : remove_in("/objects/pack/", is_half);
       !done) {
@@ -200,8 +202,8 @@ PackSpool RepositoryFiles::spool(std::string_view name, std::size_t memory) {
           .sync = sync_};
 }
 
-// Until a ref leads to what is in it, a pack is garbage to git: `git gc` or `git repack -ad` would
-// remove it. They leave alone what has such a file.
+// Git treats a pack as garbage until a ref points into it, so `git gc` or `git repack -ad` could
+// delete it. A .keep file prevents that.
 HistoryResult<void> RepositoryFiles::keep(const std::string& name, std::string_view stretch) {
   const std::string path = path_ + "/objects/pack/" + name + ".keep";
   if (!stretch.empty()) return label_pack(name, stretch);
@@ -222,14 +224,14 @@ HistoryResult<std::string> RepositoryFiles::label_of_pack(const std::string& nam
   return text->substr(0, text->find('\n'));
 }
 
-// The index has its place on the disk before the pack is synced: so one transaction of the file
-// system has the places of both, which saves 16 KB for each pack.
+// Allocates the index's disk blocks before syncing the pack. The file system then journals both
+// allocations in one transaction, which saves 16 KB of writes per pack.
 HistoryResult<void> RepositoryFiles::write_pack(const FinishedPack& pack, const std::string& path,
                                                 const std::string& index_path) {
   const auto write_and_sync = [&](EnvFile& index) -> IoResult<void> {
     if (auto done = index.preallocate(pack.index.size()); !done) return done;
     if (auto done = index.write_at(0, pack.index); !done) return done;
-    if (pack.pack.spooled.empty()) {  // else it is there, and synced
+    if (pack.pack.spooled.empty()) {  // a spooled pack is already written and synced
       auto file = env_.create_file(path);
       if (!file) return tl::unexpected(file.error());
       const std::string_view bytes = pack.pack.bytes;
@@ -249,7 +251,7 @@ HistoryResult<void> RepositoryFiles::publish_pack(const FinishedPack& pack,
   const std::string name = "pack-" + pack.pack.checksum.hex();
   const std::string temporary = path_ + "/vxenstored/tmp/" + name;
   const std::string target = path_ + "/objects/pack/" + name;
-  // The same pack may have become visible before an earlier try failed (or before a crash).
+  // The pack may already have been published by an attempt that later failed or crashed.
   if (env_.exists(target + ".idx") && env_.exists(target + ".pack")) {
     if (const auto done = keep(name, stretch); !done) return done;
     return sync_directory(path_ + "/objects/pack");
@@ -268,7 +270,7 @@ HistoryResult<void> RepositoryFiles::publish_pack(const FinishedPack& pack,
   auto moved = env_.rename_file(source, target + ".pack");
   if (moved) moved = env_.rename_file(temporary + ".idx", target + ".idx");
   if (moved) return sync_directory(path_ + "/objects/pack");
-  // A pack without index is invisible; the next try may have another name.
+  // A pack without an index is invisible. Remove its files, because the retry may use another name.
   if (!spooled) discard(source);
   for (const std::string& file : {temporary + ".idx", target + ".pack", target + ".keep"})
     discard(file);
@@ -288,7 +290,7 @@ HistoryResult<void> RepositoryFiles::write_ref(const std::string& name, const Ob
 HistoryResult<void> RepositoryFiles::remove_ref(const std::string& name) {
   const auto packed = read_packed_refs();
   if (!packed) return tl::unexpected(packed.error());
-  // The packed one first: it would show again where the other was.
+  // Remove the packed ref first. Otherwise it would reappear when the loose ref is removed.
   const std::string end = ' ' + name + '\n';
   if (packed->find(end) != std::string::npos) {
     const auto done = change_packed_refs([&](std::string_view text) {
@@ -326,11 +328,11 @@ HistoryResult<ObjectId> RepositoryFiles::read_ref(const std::string& name) {
   if (is_loose) {
     auto read = env_.read_file(loose);
     if (!read && read.error().code != ENOENT) return io_failed(read.error());
-    is_loose = read.has_value();  // another process may have removed it just now
+    is_loose = read.has_value();  // another process may have just removed it
     text = read.value_or("");
   }
   if (!is_loose) {
-    // Somebody ran `git pack-refs --all`.
+    // The ref may have been packed by `git pack-refs --all`.
     const auto packed = read_packed_refs();
     if (!packed) return tl::unexpected(packed.error());
     const std::size_t at = packed->find(' ' + name + '\n');

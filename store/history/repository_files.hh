@@ -1,5 +1,5 @@
-// The repository as files: its skeleton, what a crash may have left, and the order in which a pack
-// and a ref become visible.
+// File-level access to the history repository: creates it, cleans up after a crash, and publishes
+// packs and refs in a crash-safe order.
 #pragma once
 
 #include <functional>
@@ -12,76 +12,83 @@
 
 namespace vxs::store {
 
+/// Not thread-safe. File and ref names are relative to the repository. Methods fail with kIo unless
+/// stated otherwise.
 class RepositoryFiles {
  public:
   static constexpr const char* kMain = "refs/heads/main";
 
+  /// `env` must outlive this object. If `sync` is false, nothing is fsynced.
   RepositoryFiles(Env& env, std::string path, bool sync)
       : env_(env), path_(std::move(path)), sync_(sync) {}
 
-  /// Makes the repository unless it is there (HEAD comes last, so that a half-made one is made
-  /// again), and removes stale locks, temporary files, and packs or indexes without the other.
-  /// Error: kIo.
+  /// Creates the repository if it does not exist. HEAD is written last, so an interrupted creation
+  /// is repeated. Then removes stale locks, temporary files, and packs or indexes that lack their
+  /// counterpart.
   [[nodiscard]] HistoryResult<void> prepare(const HistoryOptions& options);
 
-  /// Makes a pack visible: pack, fsync, idx, fsync, keep, rename pack, rename idx, fsync directory.
-  /// After an error nothing of it is visible; it can be tried again. A spooled pack's file is
-  /// moved. `stretch`: see label_pack().
+  /// Publishes a pack: writes and syncs the pack and its index, creates the .keep file, renames the
+  /// pack and then the index, and syncs the directory. A spooled pack's file is moved into place.
+  /// After an error the pack is not visible and the call can be retried. For `pack_group`, see
+  /// set_pack_group().
   [[nodiscard]] HistoryResult<void> publish_pack(const FinishedPack& pack,
                                                  std::string_view stretch = {});
-  /// Notes in the .keep file of a pack ("pack-<hex>") to which stretch of history its objects
-  /// belong. "": to the one that main is in.
+  /// Records the pack group in the .keep file of the pack `name` ("pack-<hex>"). An empty
+  /// `pack_group` means the current group of main.
   [[nodiscard]] HistoryResult<void> label_pack(const std::string& name, std::string_view stretch);
   [[nodiscard]] HistoryResult<std::string> label_of_pack(const std::string& name);
   using Then = std::function<HistoryResult<void>()>;
-  /// Moves a ref ("refs/heads/main") under its lock. `then` writes what goes with it: a journaling
-  /// file system has one transaction for both, which saves 28 KB. Errors: kIo (EEXIST: somebody
-  /// holds the lock); that of `then`.
+  /// Updates a ref such as "refs/heads/main" under its lock file. `before_sync` can write related
+  /// files before the directory is synced; a journaling file system then commits both in one
+  /// transaction, which saves 28 KB of writes. Errors: kIo (EEXIST if another process holds the
+  /// lock), or the error from `before_sync`.
   [[nodiscard]] HistoryResult<void> write_ref(const std::string& name, const ObjectId& id,
                                               const Then& then = {});
   [[nodiscard]] HistoryResult<void> remove_ref(const std::string& name);
-  /// What a ref points to, null if it is not there. Errors: kIo, kDamaged.
+  /// Returns the target of a ref, or a null ID if the ref does not exist. Errors: kIo, kDamaged.
   [[nodiscard]] HistoryResult<ObjectId> read_ref(const std::string& name);
-  /// The names N for which there is a ref `<prefix>N`, sorted, also those in folders. `prefix` ends
-  /// with a slash.
+  /// Returns the sorted names of all refs under `prefix`, including nested ones, with the prefix
+  /// removed. `prefix` must end with a slash.
   [[nodiscard]] HistoryResult<std::vector<std::string>> ref_names(const std::string& prefix);
-  /// The numbers N for which there is a ref `<prefix>N`, rising. `prefix` ends with a slash.
+  /// Returns each number N for which the ref `<prefix>N` exists, in ascending order. `prefix` must
+  /// end with a slash.
   [[nodiscard]] HistoryResult<std::vector<Seq>> numbered_refs(const std::string& prefix);
-  /// Replaces packed-refs by what `change` makes of it, under its lock: `git pack-refs` may have
-  /// moved main there a moment ago.
+  /// Replaces the contents of packed-refs with the result of `change`. The file is read under its
+  /// lock, because `git pack-refs` may have just moved main into it.
   [[nodiscard]] HistoryResult<void> change_packed_refs(
       const std::function<std::string(std::string_view)>& change);
-  /// packed-refs as it is; "" if there is none.
+  /// Returns the contents of packed-refs, or "" if the file does not exist.
   [[nodiscard]] HistoryResult<std::string> read_packed_refs();
 
-  /// Removes what `git commit-graph` wrote.
+  /// Removes the files written by `git commit-graph`.
   [[nodiscard]] HistoryResult<void> remove_commit_graph();
 
-  /// A small file of ours below vxenstored/: "" if it is missing, or not whole.
+  /// Reads a state file in vxenstored/. Returns "" if it is missing or truncated.
   [[nodiscard]] HistoryResult<std::string> read_own(std::string_view name);
-  /// `text` ends with a newline, or is empty. Not `lasting`: after a power cut the file may be the
-  /// one before, or missing, which saves two syncs.
+  /// Replaces a state file in vxenstored/. `text` must be empty or end with a newline. Setting
+  /// `durable` to false saves two syncs, but a power failure may then revert or lose the file.
   [[nodiscard]] HistoryResult<void> write_own(std::string_view name, std::string_view text,
                                               bool lasting = true);
 
-  /// Puts `text` at `<repository>/<name>` by way of vxenstored/tmp. `lasting`: as above.
+  /// Atomically replaces `<repository>/<name>`, using a temporary file in vxenstored/tmp. For
+  /// `durable`, see write_state().
   [[nodiscard]] HistoryResult<void> replace_file(const std::string& name, std::string_view text,
                                                  bool lasting = true);
   [[nodiscard]] HistoryResult<void> remove(const std::string& name);
   [[nodiscard]] HistoryResult<void> sync_directory(const std::string& path);
-  /// Where a pack that is too large for memory is made: "<repository>/vxenstored/tmp/<name>".
+  /// Returns the settings for spilling a large pack to "<repository>/vxenstored/tmp/<name>".
   [[nodiscard]] PackSpool spool(std::string_view name, std::size_t memory);
-  /// Names in objects/pack.
+  /// Returns the names of all files in objects/pack.
   [[nodiscard]] HistoryResult<std::vector<std::string>> pack_names();
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
   [[nodiscard]] Env& env() noexcept { return env_; }
   [[nodiscard]] bool syncs() const noexcept { return sync_; }
 
  private:
-  /// Writes a new file.
+  /// Writes the contents of a newly created file.
   using Fill = std::function<IoResult<void>(EnvFile&)>;
-  /// Removes a file of ours that a failure left; what cannot be removed now is removed before the
-  /// next write.
+  /// Removes a file left behind by a failed operation. If that fails, the removal is retried before
+  /// the next write.
   void discard(const std::string& path);
   HistoryResult<void> clear_litter();
   HistoryResult<void> write_new(const std::string& path, const Fill& fill, bool lasting = true);
@@ -96,7 +103,7 @@ class RepositoryFiles {
   Env& env_;
   std::string path_;
   bool sync_;
-  std::vector<std::string> litter_;  // what discard() could not remove
+  std::vector<std::string> litter_;  // files that discard() failed to remove
 };
 
 }  // namespace vxs::store

@@ -1,4 +1,4 @@
-// The history's results, and how its files make errors.
+// The result type of the history code, and helpers that construct its errors.
 #pragma once
 
 #include <string>

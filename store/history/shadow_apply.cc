@@ -1,4 +1,5 @@
-// How a change becomes edits of trees and `.meta` files.
+// The part of ShadowTree that translates Xenstore changes into edits of Git trees and `.meta`
+// files.
 #include <cstddef>
 
 #include "protocol/escape.hh"
@@ -73,7 +74,8 @@ StoredValue ShadowTree::put_value(std::string_view path, std::string_view value,
     if (*id != present) pack.add(*id, ObjectType::kBlob, text);
     return {*id, EntryMode::kFile};
   }
-  // Half of a SHA-1 collision: stock git would refuse it too. Escaped, it is harmless.
+  // The value looks like one half of a SHA-1 collision, which stock git would reject too. Escaping
+  // makes it harmless.
   text = escape_complete_value(value) + '\n';
   const ObjectId id = objects_.hasher().hash(ObjectType::kBlob, text);
   pack.add(id, ObjectType::kBlob, text);
@@ -114,8 +116,8 @@ HistoryResult<ChangeNote> ShadowTree::apply_loosely(const Change& change, Seq se
     step.kind = ChangeKind::kWrite;
     return apply(step, seq);
   }
-  // Missing: make the ancestors that are missing too, then the node. They are looked for from
-  // below, as hardly ever more than one of them is missing.
+  // The node is missing: create its missing ancestors and then the node. Search upwards for the
+  // nearest existing ancestor, because more than one is rarely missing.
   std::string_view above = protocol::parent_path(change.path);
   for (;; above = protocol::parent_path(above)) {
     const auto there = exists(above);
@@ -164,7 +166,7 @@ HistoryResult<ShadowDir*> ShadowTree::become_directory(Found& found, std::string
   erase_entry(holder.tree, *found.entry);
   holder.meta.replace(line->at, line->size, {});
   holder.meta_dirty = true;
-  --holder.child_count;  // make_child counts it again
+  --holder.child_count;  // make_child() increments it again
   ShadowDir& dir = make_child(holder, found.name);
   dir.meta.replace(0, 0, own_meta);
   dir.meta_dirty = true;

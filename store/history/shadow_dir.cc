@@ -84,7 +84,7 @@ bool ShadowDir::write(PackBuilder& pack, ObjectHasher& hasher) {
 }
 
 std::size_t ShadowDir::memory() const noexcept {
-  constexpr std::size_t kAllocations = 5 * 16;  // what malloc adds
+  constexpr std::size_t kAllocations = 5 * 16;  // malloc overhead
   return sizeof *this + kAllocations + name.capacity() + tree.bytes().capacity() +
          meta.bytes().capacity() + children.capacity() * sizeof(std::unique_ptr<ShadowDir>);
 }

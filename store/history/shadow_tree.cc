@@ -10,7 +10,7 @@
 namespace vxs::store {
 namespace {
 
-// A hashed name carries its bucket's digits; any other Git name is the Xenstore name.
+// A hashed name starts with the digits of its bucket. Any other Git name equals the Xenstore name.
 std::string bucket_of(std::string_view git_name) {
   if (is_hashed_name(git_name)) return "~" + std::string(git_name.substr(2, 2));
   return bucket_name(git_name);
@@ -235,7 +235,7 @@ void ShadowTree::drop_child(ShadowDir& dir, std::string_view git_name) {
     memory_ -= gone.accounted;
     gone.accounted = 0;
     if (near_ == &gone) near_ = nullptr;
-    gone.parent = nullptr;  // the mark by which the dirty ones are found below
+    gone.parent = nullptr;  // marks the directory for removal from dirty_ below
     for (const auto& below : gone.children) pending.push_back(below.get());
   }
   if (!was_dirty) return;
@@ -332,7 +332,7 @@ HistoryResult<bool> ShadowTree::split(std::string_view path) {
 }
 
 void ShadowTree::trim(std::size_t budget) {
-  near_ = nullptr;  // the next search begins at the root, and marks what it passes as used
+  near_ = nullptr;  // make the next lookup start at the root and mark its whole path as used
   for (int pass = 0; pass < 2 && memory_ > budget; ++pass) {
     const std::uint64_t keep_from = pass == 0 ? tick_ : tick_ + 1;
     std::vector<ShadowDir*> pending{root_.get()};

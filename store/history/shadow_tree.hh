@@ -1,8 +1,8 @@
-// The shadow tree: the newest (or, for a branch, an older) version of the repository's tree, of
-// which only the directories in use are in memory. A change patches it; flush() writes
-// what changed, bottom-up, each directory once.
+// The shadow tree is an editable, partly loaded copy of a Git tree in the repository: the newest
+// tree of main, or an older one for a transaction's branch. Only the directories in use are held in
+// memory. Changes are applied in place, and flush() writes each modified directory once, bottom-up.
 //
-// No function recurses over the depth. One thread.
+// No function recurses over the depth of the tree. Not thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -20,99 +20,103 @@
 
 namespace vxs::store {
 
-/// A value as it lies in the repository.
+/// A node's value as stored in the repository.
 struct StoredValue {
-  ObjectId id;  ///< null: the empty value of a directory
+  ObjectId id;  ///< null for a directory with an empty value
   EntryMode mode = EntryMode::kFile;
 };
 
-/// What the commit message needs to know of a change beyond the change.
+/// Details of an applied change that the commit message needs.
 struct ChangeNote {
-  StoredValue old_value;       ///< kWrite: before it
-  StoredValue new_value;       ///< kCreate, kWrite: what was stored (null: nothing)
+  StoredValue old_value;       ///< kWrite: the previous value
+  StoredValue new_value;       ///< kCreate, kWrite: the stored value (null ID if none)
   bool parent_became = false;  ///< kCreate: the parent was a file before this record
 };
 
 class ShadowTree {
  public:
-  /// `twin`, if given, is the tree at another commit: what both share is copied from memory. The
-  /// twin must be unchanged since its flush() and outlive this object.
+  /// `reference` is an optional tree at another commit. Directories that are identical in both are
+  /// copied from it instead of being read from disk. It must outlive this object and must not have
+  /// changed since its last flush().
   explicit ShadowTree(ObjectStore& objects, const ShadowTree* twin = nullptr);
-  /// Outlives this object and its twins' users; nullptr: nothing is hidden. A twin has its twin's.
+  /// Sets the redaction rules; nullptr hides nothing. A tree inherits the rules of its reference
+  /// tree, so `redaction` must outlive this tree and all trees that use it as their reference.
   void redact(const Redaction* redaction) noexcept { redaction_ = redaction; }
-  /// Until it is told otherwise, `<omitted>` is stored for every value that is not empty.
+  /// While enabled, `<omitted>` is stored in place of every non-empty value.
   void leave_values_out(bool yes) noexcept { leaves_values_out_ = yes; }
 
-  /// A tree with "/" (n0) and the special nodes with the permissions of C7 and C8.
+  /// Resets the tree to "/" (permissions n0) and the special nodes, with the permissions required
+  /// by conformance items C7 and C8.
   void start_empty();
-  /// The tree `root`; read when needed. Error: kDamaged.
+  /// Resets the tree to the Git tree `root`. Subdirectories are loaded on demand. Error: kDamaged.
   [[nodiscard]] HistoryResult<void> open(const ObjectId& root);
 
-  /// Applies a change of record `seq`, which must fit the tree (else kMismatch, and the tree must
-  /// be opened anew). Views need not outlive the call.
+  /// Applies a change from record `seq`. Fails with kMismatch if the change is inconsistent with
+  /// the tree, which must then be reopened. The views in `change` need not outlive the call.
   [[nodiscard]] HistoryResult<ChangeNote> apply(const Change& change, Seq seq);
-  /// Applies a change to a tree that it was not computed for (a transaction's base): missing
-  /// ancestors are made, what exists already is written, removing what is missing does nothing.
+  /// Applies a change to a tree that it was not computed for, such as a transaction's base. Creates
+  /// missing ancestors, overwrites existing nodes and ignores the removal of missing nodes.
   [[nodiscard]] HistoryResult<ChangeNote> apply_loosely(const Change& change, Seq seq);
 
-  /// A file of the repository that is no node, by its path there; "" if there is none.
+  /// Reads a file that does not represent a Xenstore node. Returns "" if it does not exist.
   [[nodiscard]] HistoryResult<std::string> read_file(std::string_view git_path);
-  /// Writes it; with "" it goes, and the directories that it leaves empty.
+  /// Writes such a file. Empty `text` removes the file and any directories that become empty.
   [[nodiscard]] HistoryResult<void> write_file(std::string_view git_path, std::string_view text);
 
-  /// The next node that record `seq` makes is its `number`th, counted from 0; else it is the one
-  /// after the last.
+  /// Sets the creation number of the next node that record `seq` creates. By default, a record's
+  /// nodes are numbered consecutively from 0.
   void number_from(Seq seq, std::uint64_t number) noexcept {
     numbering_seq_ = seq;
     next_number_ = number;
   }
 
-  /// Writes every changed directory and returns the root's id.
+  /// Writes all modified directories to the open pack and returns the ID of the root.
   [[nodiscard]] HistoryResult<ObjectId> flush();
-  /// How many directories flush() has to write.
+  /// The number of directories that flush() would write.
   [[nodiscard]] std::size_t changed_directories() const noexcept { return dirty_.size(); }
 
-  /// Directories (Xenstore paths) that have grown beyond kMaxFlatChildren since they were last
-  /// asked for.
+  /// Returns the Xenstore paths of the directories that have grown beyond kMaxFlatChildren since
+  /// the last call.
   [[nodiscard]] std::vector<std::string> take_splits();
-  /// Gives the directory its buckets. False if it no longer needs them. REQUIRES: flushed.
+  /// Splits a directory into buckets. Returns false if that is no longer necessary. REQUIRES: no
+  /// changes since flush().
   [[nodiscard]] HistoryResult<bool> split(std::string_view path);
 
-  /// Forgets directories not used since the last trim, and if that is not enough all but the root,
-  /// when memory() is above `budget` bytes. They are read back when needed. Directories that are
-  /// not flushed stay. A ShadowDir found before must not be used afterwards.
+  /// If memory() exceeds `budget` bytes, evicts the directories not used since the last call and,
+  /// if that is not enough, all but the root. Evicted directories are reloaded on demand. Modified
+  /// directories are never evicted. Invalidates all ShadowDir pointers.
   void trim(std::size_t budget);
   [[nodiscard]] std::size_t memory() const noexcept { return memory_; }
 
-  /// The directory of a node that has (or had) children; nullptr for any other path. For
-  /// building snapshots; valid until the next change.
+  /// Returns the directory of a node that has or once had children, or nullptr for any other path.
+  /// Used for building snapshots. The pointer is valid until the next change.
   [[nodiscard]] HistoryResult<ShadowDir*> find_directory(std::string_view path);
   [[nodiscard]] HistoryResult<void> load_meta(ShadowDir& dir);
-  /// Stores the value of a node, or what hides it, as a blob of the open pack, unless it is the
-  /// blob `present`.
+  /// Adds a node's value, or its placeholder, to the open pack as a blob. Skips the write if the
+  /// blob's ID equals `existing_blob`.
   [[nodiscard]] StoredValue put_value(std::string_view path, std::string_view value,
                                       const ObjectId& present = {});
 
-  /// True if the node is there and storing this value, left out, would not change the tree.
+  /// Returns true if the node exists and storing `value` as `<omitted>` would not change the tree.
   [[nodiscard]] HistoryResult<bool> has_left_out(std::string_view path, std::string_view value);
 
-  /// Where a node's entry is, or would be. Valid until the next change.
+  /// The position of a node's tree entry, whether or not it exists. Valid until the next change.
   struct Found {
-    ShadowDir* directory = nullptr;  ///< of the parent node; nullptr if the parent is no directory
-    ShadowDir* holder = nullptr;     ///< directory or its bucket; nullptr if the bucket is missing
-    std::string name;                ///< in the holder
+    ShadowDir* directory = nullptr;  ///< the parent node; nullptr if that is not a directory
+    ShadowDir* holder = nullptr;  ///< `directory` or its bucket; nullptr if the bucket is missing
+    std::string name;             ///< the Git name within `container`
     std::optional<TreeEntry> entry;
   };
-  /// `path` is not "/".
+  /// REQUIRES: `path` is not "/".
   [[nodiscard]] HistoryResult<Found> locate(std::string_view path);
 
  private:
-  /// Moves near_ to the nearest directory known to be on the way to `path`.
+  /// Moves cursor_ up to the deepest directory that is also on `path`.
   void begin_search(std::string_view path);
   HistoryResult<Found> locate_in(ShadowDir& directory, std::string_view name);
   HistoryResult<ShadowDir*> child(ShadowDir& dir, std::string_view git_name);
   HistoryResult<void> load(ShadowDir& dir, const ObjectId& id);
-  void adopt(std::unique_ptr<ShadowDir> root);  // all of it dirty
+  void adopt(std::unique_ptr<ShadowDir> root);  // marks all its directories dirty
   bool copy_from_twin(ShadowDir& dir, const ObjectId& id);
   ShadowDir& make_child(ShadowDir& dir, std::string name);
   void drop_child(ShadowDir& dir, std::string_view git_name);
@@ -124,7 +128,8 @@ class ShadowTree {
   HistoryResult<ChangeNote> remove(const Change& change);
   HistoryResult<ChangeNote> set_permissions(const Change& change);
   HistoryResult<void> set_special(const Change& change);
-  /// The directory of such a file; nullptr if it is missing and not to be made.
+  /// Returns the directory that contains `git_path`, or nullptr if it is missing and
+  /// `create_missing` is false.
   HistoryResult<ShadowDir*> directory_of_file(std::string_view git_path, bool make);
   HistoryResult<ShadowDir*> directory_for_child(std::string_view path, Seq seq, ChangeNote& note);
   HistoryResult<ShadowDir*> become_directory(Found& found, std::string_view path, Seq seq,
@@ -132,7 +137,7 @@ class ShadowTree {
   HistoryResult<void> replace_permissions(ShadowDir& dir, std::string_view name,
                                           std::string_view text);
   HistoryResult<bool> exists(std::string_view path);
-  /// What is stored instead of the value; "" for the value itself.
+  /// Returns the placeholder to store instead of the value, or "" to store the value itself.
   [[nodiscard]] std::string_view stand_in(std::string_view path, std::string_view value,
                                           bool left_out) const noexcept;
 
@@ -141,15 +146,16 @@ class ShadowTree {
   const Redaction* redaction_ = nullptr;
   bool leaves_values_out_ = false;
   std::unique_ptr<ShadowDir> root_;
-  // Where the last search ended ("" is the root), nullptr: nowhere. The next one begins there: a
-  // record's changes are near each other, and guests choose how deep.
+  // The directory where the last lookup ended (nullptr if none) and its path ("" for the root). The
+  // next lookup starts there, because the changes of a record tend to be close together and guests
+  // control the depth.
   ShadowDir* near_ = nullptr;
   std::string near_path_;
   std::vector<ShadowDir*> dirty_;
   std::vector<std::string> splits_;
   std::size_t memory_ = 0;
   std::uint64_t tick_ = 1;
-  Seq numbering_seq_ = 0;  // next_number_ counts the nodes this record made
+  Seq numbering_seq_ = 0;  // the record whose new nodes next_number_ counts
   std::uint64_t next_number_ = 0;
 };
 

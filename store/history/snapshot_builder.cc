@@ -40,13 +40,13 @@ class SnapshotBuilder {
   // A directory whose children are being added.
   struct Open {
     ShadowDir* dir = nullptr;
-    std::string path;  // with its final slash
+    std::string path;  // with a trailing slash
     CreatedKey last_key;
   };
-  // What the old tree says of a node.
+  // The state of a node in the old tree.
   struct Before {
     ShadowTree::Found found;
-    ShadowDir* directory = nullptr;  // nullptr unless it was one
+    ShadowDir* directory = nullptr;  // nullptr unless the node was a directory
     CreatedKey key;
     bool exists = false;
     ObjectId value;
@@ -83,7 +83,7 @@ class SnapshotBuilder {
     return before;
   }
 
-  // Old nodes keep their key as long as the keys of their siblings rise.
+  // An existing node keeps its creation key as long as the siblings' keys stay in ascending order.
   CreatedKey next_key(const Before& before, CreatedKey& last) {
     if (before.exists && before.key > last) return last = before.key;
     if (last.seq == seq_) next_number_ = std::max(next_number_, last.number + 1);
@@ -95,7 +95,7 @@ class SnapshotBuilder {
   }
 
   StoredValue put_value(std::string_view path, const Node& node, const Before& before) {
-    // What history has already stays.
+    // Do not omit a value that the history already contains.
     const auto is_new = [&] {
       const std::string text = std::string(node.value()) + '\n';
       return objects_.hasher().hash(ObjectType::kBlob, text) != before.value;
@@ -130,11 +130,11 @@ class SnapshotBuilder {
     open_.push_back({&dir, std::move(prefix), {}});
   }
 
-  // The directory of the last open frame is complete: writes it and forgets what is in it.
+  // Writes the innermost open directory, which is now complete, and frees it.
   HistoryResult<void> close() {
     ShadowDir& dir = *open_.back().dir;
     open_.pop_back();
-    while (!dir.children.empty()) {  // those written before are gone: only buckets and .special
+    while (!dir.children.empty()) {  // only buckets and .special are still unwritten
       if (auto done = write(*dir.children.back()); !done) return done;
     }
     return write(dir);

@@ -1,5 +1,5 @@
-// A whole tree as directories of the repository: for gaps and for the
-// first commit of a repository that begins late.
+// Converts a complete Xenstore tree into Git objects. Used after a gap in the history, and for the
+// first commit of a repository that starts from an existing store.
 #pragma once
 
 #include <cstddef>
@@ -10,13 +10,15 @@
 
 namespace vxs::store {
 
-/// Writes `tree` into the open pack, directory by directory, and returns its root. `old` is the
-/// tree before. A node that `old` has too keeps its form (directory, buckets) and, where the order
-/// of children allows it, its creation key, so that the commit shows little but the changes.
-/// Objects of `old` are not written again. `old` must be flushed; it is trimmed to `cache_bytes`.
-/// Besides that, only the directories on the way to one node are in memory. `seq` numbers new
-/// nodes. `is_left_out`: whether the values of this owner's nodes are left out. Errors: kDamaged,
-/// kIo.
+/// Writes `tree` into the open pack, one directory at a time, and returns the ID of its root.
+///
+/// `old` is the previous tree. To keep the diff small, a node that also exists in `old` keeps its
+/// representation (directory, buckets) and, if the order of its siblings allows, its creation key.
+/// Objects of `old` are not written again. `old` must be flushed and is trimmed to `cache_bytes`;
+/// apart from that, only the ancestors of the current node are held in memory.
+///
+/// New nodes get creation keys with the sequence number `seq`. `should_omit` returns true if new
+/// values of an owner's nodes must be stored as `<omitted>`. Errors: kDamaged, kIo.
 [[nodiscard]] HistoryResult<ObjectId> build_snapshot(
     const Tree& tree, Seq seq, ShadowTree& old, ObjectStore& objects, std::size_t cache_bytes,
     const std::function<bool(DomId owner)>& is_left_out);

@@ -8,8 +8,8 @@
 namespace vxs::store {
 namespace {
 
-/// Each line stands on those before it, and goes before they do. Then come main, which stands on
-/// all of them, and pins, on which nothing stands.
+/// Each kind of pack group depends on the kinds listed before it and expires earlier than they do.
+/// They are followed by main, which depends on all of them, and by pins, on which nothing depends.
 constexpr std::array<std::string_view, 3> kLinesBelow{kHourRollup, kMinuteRollup, kEpoch};
 
 std::size_t rank_of(std::string_view stretch) noexcept {
@@ -33,7 +33,7 @@ HistoryResult<void> StretchFinder::look_again() {
     }
     const std::string index = files_.path() + "/objects/pack/" + pack + ".idx";
     git_odb_backend* backend = nullptr;
-    // One that is damaged has no commits that could be found.
+    // Skip a corrupt pack, because its commits cannot be read anyway.
     if (git_odb_backend_one_pack(&backend, index.c_str()) != 0) continue;
     if (git_odb_add_backend(stretch->objects.get(), backend, 1) != 0) {
       return damaged("cannot open " + index + ": " + git_last_message());
@@ -50,7 +50,7 @@ HistoryResult<std::optional<std::string>> StretchFinder::find(const ObjectId& co
     return git_odb_exists(stretch.objects.get(), &oid) == 1;
   };
   auto found = std::ranges::find_if(stretches_, has_it);
-  if (found == stretches_.end()) {  // packs may have come, or been joined, since
+  if (found == stretches_.end()) {  // packs may have been added or merged since the last reload
     if (auto done = look_again(); !done) return tl::unexpected(done.error());
     found = std::ranges::find_if(stretches_, has_it);
   }

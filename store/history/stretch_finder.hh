@@ -1,6 +1,6 @@
-// Says to which stretch of history a commit belongs: that of the pack in which it lies. A commit
-// may lie in several, since equal commits have one id: a snapshot that begins main begins `minutes`
-// and `hours`, too, and of a clone main has all minutes.
+// Determines which pack group a commit belongs to by looking it up in the packs. A commit can be in
+// several groups, because identical commits have the same ID. For example, a snapshot that starts
+// main also starts both rollups, and in a clone main contains all of rollup/1m.
 #pragma once
 
 #include <optional>
@@ -16,15 +16,17 @@ namespace vxs::store {
 
 class StretchFinder {
  public:
-  /// Both outlive it.
+  /// `files` and `compactor` must outlive this object. Not thread-safe.
   StretchFinder(const RepositoryFiles& files, const PackKeeper& keeper)
       : files_(files), keeper_(keeper) {}
 
-  /// Nothing if it lies in no pack that is in use: it went, or is not published yet. "": the
-  /// stretch that main is in. Of several it is the one that goes last: of `hours`, `minutes`, an
-  /// epoch, main, a pin. Error: kDamaged.
+  /// Returns the commit's pack group ("" for the current group of main), or nullopt if it is in no
+  /// live pack because it has expired or is not published yet. If it is in several groups, returns
+  /// the one that the others depend on, in the order rollup/1h, rollup/1m, epoch, main, pin. Error:
+  /// kDamaged.
   [[nodiscard]] HistoryResult<std::optional<std::string>> find(const ObjectId& commit);
-  /// Whether it lies in this stretch, maybe among others. Error: kDamaged.
+  /// Returns true if the commit is in `pack_group`, whether or not it is also in others. Error:
+  /// kDamaged.
   [[nodiscard]] HistoryResult<bool> has(std::string_view stretch, const ObjectId& commit);
 
  private:
@@ -38,7 +40,8 @@ class StretchFinder {
   const RepositoryFiles& files_;
   const PackKeeper& keeper_;
   GitLibrary library_;
-  // As find() prefers them; of several epochs or pins the one found last comes first.
+  // In the order in which find() searches them. Among groups of equal rank, the most recent match
+  // comes first.
   std::vector<Stretch> stretches_;
 };
 

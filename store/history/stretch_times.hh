@@ -1,4 +1,4 @@
-// Since when each stretch of history is there, so that `vxs retention` need not read its commits.
+// Records the start time of each pack group, so that `vxs retention` does not have to read commits.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +10,8 @@
 
 namespace vxs::store {
 
-/// A file in vxenstored/ with a line for each stretch ("1797719736 minutes 1234"). Nothing but that
-/// command reads it. Errors: kIo.
+/// Maintains a file in vxenstored/ with one line per pack group ("1797719736 rollup/1m 1234"). Only
+/// `vxs retention` uses the times. All methods can fail with kIo.
 class StretchTimes {
  public:
   static constexpr std::string_view kFile = "pack-groups";
@@ -19,7 +19,7 @@ class StretchTimes {
   explicit StretchTimes(RepositoryFiles& files) : files_(files) {}
 
   [[nodiscard]] HistoryResult<void> open();
-  /// Its first commit was made at `since`, s.
+  /// Records the time of the group's first commit, in seconds since the Unix epoch.
   [[nodiscard]] HistoryResult<void> begin(std::string_view stretch, std::int64_t since);
   [[nodiscard]] HistoryResult<void> rename(std::string_view stretch, std::string_view name);
   [[nodiscard]] HistoryResult<void> remove(std::string_view stretch);
@@ -31,7 +31,7 @@ class StretchTimes {
   std::map<std::string, std::int64_t, std::less<>> since_;
 };
 
-/// What the file says, by the names of the stretches.
+/// Parses the file into a map from pack group name to start time.
 [[nodiscard]] std::map<std::string, std::int64_t, std::less<>> parse_stretch_times(
     std::string_view text);
 

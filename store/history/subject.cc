@@ -53,7 +53,7 @@ std::string device_event(const MessageParts& parts, const Deed& deed) {
   return text + on_vm(parts, *deed.domid);
 }
 
-/// "add vif 0 to web2 (dom3)"
+/// Returns text such as "add vif0 to web2 (dom3)".
 std::string devices_event(const MessageParts& parts, const Deed& deed) {
   constexpr std::size_t kNamed = 3;
   std::string text = deed.removes ? "remove " : "add ";
@@ -72,7 +72,7 @@ std::string node_event(const MessageParts& parts, const ShownChange& change) {
   return text;
 }
 
-/// The deepest path that all named nodes lie below (their parent, for one node).
+/// Returns the longest common prefix of `paths` that ends at a component boundary.
 std::string_view common_directory(std::span<const std::string_view> paths) {
   std::string_view common = paths.front();
   for (const std::string_view path : paths) {
@@ -111,7 +111,8 @@ std::string under(std::string_view directory) {
   return text;
 }
 
-/// Says more than "/", "/local" or "/vm" does.
+/// Returns true if the directory is more specific than "/", a top-level directory or
+/// "/local/domain".
 bool says_where(std::string_view directory) noexcept {
   return directory != "/local/domain" && directory.find('/', 1) != std::string_view::npos;
 }
@@ -198,7 +199,7 @@ std::string groups_of(const MessageParts& parts, bool follows_actor) {
   if (says_where(common)) {
     return count_text(paths.size(), "node") + describe_directory(parts, common, follows_actor);
   }
-  // By VM, or else by the first two names: paths that begin alike are neighbours.
+  // Group the paths by VM or, if they belong to none, by their first two components.
   struct Group {
     std::optional<DomId> domid;
     std::vector<std::string_view> paths;

@@ -1,5 +1,5 @@
-// The first line of a commit: what was done, where the paths tell it (docs/git-layout.md,
-// "Subject"). Nothing a guest chose gets in unescaped.
+// Formats commit subjects, which describe a change in Xen terms where its paths allow that
+// (docs/git-layout.md, "Subject"). All guest-controlled text is escaped.
 #pragma once
 
 #include <cstddef>
@@ -11,12 +11,12 @@
 
 namespace vxs::store {
 
-/// So many bytes of a path at most.
+/// Maximum number of bytes of a path that a subject shows.
 inline constexpr std::size_t kMaxSubjectPath = 120;
-/// In the place of what is left out.
+/// Marks truncated text.
 inline constexpr std::string_view kEllipsis = "…";
 
-/// "dom5"
+/// Returns a name such as "dom5".
 [[nodiscard]] std::string domain_name(DomId domid);
 
 /// Returns "web2 (dom3)", or "dom3" if `name` (a result of vm_name()) is empty.
@@ -29,8 +29,8 @@ inline constexpr std::string_view kEllipsis = "…";
 /// Returns "#1235..#1250".
 [[nodiscard]] std::string seq_range(Seq first, Seq last);
 
-/// The author of a change, escaped: the client's command, or the script that called xenstore-write;
-/// the name of a guest; "dom0" where that is all that is known; "daemon".
+/// Returns the escaped name of the actor that made a change: the client's command, the script that
+/// called xenstore-write, a guest's label, "dom0" if nothing more is known, or "daemon".
 [[nodiscard]] std::string actor_of(const MessageParts& parts);
 
 /// Returns the subject of a single record in the form "ACTOR: VERB OBJECT", for example

@@ -17,7 +17,8 @@ bool is_inside(std::string_view path, std::string_view above) noexcept {
 
 Summary::Nodes::iterator Summary::nearest(std::string_view path) {
   while (!path.empty()) {
-    // The last key up to `path` shares at least as much with it as any node above it does.
+    // The greatest key <= `path` shares at least as long a prefix with it as any ancestor's key
+    // does.
     auto at = nodes_.upper_bound(path);
     if (at == nodes_.begin()) break;
     const std::string_view key = (--at)->first;
@@ -91,7 +92,7 @@ void Summary::add(const CommitRecord& record, const Change& change, std::string 
 
 void Summary::remove(std::string_view path, Node& node) {
   (void)forget_below(path);
-  if (node.created && !node.removed) {  // history never had it
+  if (node.created && !node.removed) {  // the node never reached the history
     nodes_.erase(nodes_.find(path));
     return;
   }
@@ -116,7 +117,7 @@ void Summary::wait(std::int64_t from_us, std::int64_t duration_us) noexcept {
 
 bool Summary::is_due(std::int64_t time_us) noexcept {
   if (nodes_.empty()) return false;
-  // Nothing waits for longer because a clock was set back.
+  // Do not let a clock that was set back extend the delay.
   first_us_ = std::min(first_us_, time_us);
   not_before_us_ = std::min(not_before_us_, time_us + GuestShare::kDayUs);
   return time_us >= std::max(first_us_ + kWaitUs, not_before_us_);
@@ -163,7 +164,7 @@ std::string Summary::message(Seq after_seq, std::string_view boot_id) const {
     const Node* last = nullptr;
     std::size_t count = 0;
   };
-  std::map<DomId, Rest> guests;  // what is not listed
+  std::map<DomId, Rest> guests;  // the nodes of each guest that are not listed
   for (const auto& [path, node] : nodes_) {
     all.push_back({.path = path, .value = {}});
     Rest& rest = guests[node.origin.domid];

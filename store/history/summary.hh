@@ -1,6 +1,7 @@
-// What guests beyond their share of history did, path by path, until it becomes one commit
-// (docs/git-layout.md, "Summaries"). Holds the outcome and not each step, so that it never has more
-// paths than these guests may have nodes, before and after.
+// Collects the changes of over-quota guests, per path, until they are written as one aggregate
+// commit (docs/git-layout.md, "Summaries"). Only the net effect is stored, so the number of paths
+// is bounded by the number of nodes that these guests may own before and after the changes. Not
+// thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -19,76 +20,80 @@ namespace vxs::store {
 
 class Summary {
  public:
-  /// How long the first record of a summary waits for its commit, by the records' times.
+  /// How long after its first change an aggregate becomes due, measured in record time.
   static constexpr std::int64_t kWaitUs = 60'000'000;
 
   [[nodiscard]] bool empty() const noexcept { return nodes_.empty(); }
-  /// The number of nodes.
+  /// The number of nodes with pending changes.
   [[nodiscard]] std::size_t size() const noexcept { return nodes_.size(); }
-  /// True if something is known of the node at `path` itself.
+  /// Returns true if there is a pending change to the node at `path` itself.
   [[nodiscard]] bool has(std::string_view path) const { return nodes_.contains(path); }
-  /// Call it before changes from outside the summary are applied. The summary forgets the nodes
-  /// that they remove. For the other changes `touched` gets the summary's entries for the nodes and
-  /// their ancestors, which the tree needs first; `touched` must not outlive this object. True if
-  /// an entry was forgotten: the tree may then lack a node that the changes remove.
+  /// Call this before applying changes that are not part of the aggregate. Entries for nodes that
+  /// they remove are discarded. For all other changes, the entries for the node and its ancestors
+  /// are moved to `touched` and must be applied to the tree first. `touched` must not outlive this
+  /// object. Returns true if an entry was discarded, in which case the tree may lack a node that
+  /// the changes remove.
   [[nodiscard]] bool make_way(std::span<const Change> changes, Summary& touched);
 
-  /// A record of a guest beyond its share, whether or not any of its changes is added.
+  /// Counts a record of an over-quota guest. Call it even if none of the record's changes is added.
   void count(const CommitRecord& record);
-  /// When the last of them was made.
+  /// The time of the last record counted.
   [[nodiscard]] std::int64_t last_us() const noexcept { return last_us_; }
-  /// One of its changes. `value`: what a commit says of its value (kCreate, kWrite).
+  /// Adds one change of that record. For kCreate and kWrite, `value` is the text that the commit
+  /// message shows for the value.
   void add(const CommitRecord& record, const Change& change, std::string value);
-  /// A summary took so long to earn: the next one waits for that.
+  /// Delays the next aggregate by `duration_us`, the time that the history quota needs to recover
+  /// the cost of the last one.
   void wait(std::int64_t from_us, std::int64_t duration_us) noexcept;
   [[nodiscard]] bool is_due(std::int64_t time_us) noexcept;
 
-  /// One change of the outcome and the record that it counts as. Values are "" or not "".
+  /// One net change and the record to which it is attributed. The value is either empty or
+  /// `<omitted>`.
   struct Step {
     Change change;
     Seq seq = 0;
-    std::uint64_t number = 0;  // kCreate: among the nodes that this record made
+    std::uint64_t number = 0;  // kCreate: position among the nodes that the record created
   };
-  /// Removals first, then new nodes in the order of their creation, then the rest. Valid until the
-  /// next add() or clear().
+  /// Returns the net changes: removals, then new nodes in creation order, then the remaining
+  /// changes. They are valid until the next add() or clear().
   [[nodiscard]] std::vector<Step> steps() const;
-  /// Calls `visit` for each guest with its number of nodes here.
+  /// Calls `visit` with each guest and its number of pending nodes.
   void for_each_guest(const std::function<void(DomId domid, std::size_t nodes)>& visit) const;
-  /// Subject and trailers of the commit after record `after_seq`.
+  /// Returns the message of the aggregate commit that follows record `after_seq`.
   [[nodiscard]] std::string message(Seq after_seq, std::string_view boot_id) const;
   void clear();
 
  private:
   struct Node {
-    Origin origin;  // of the last change; without its texts
-    Seq seq = 0;    // of the last change
+    Origin origin;  // origin of the last change, with the strings cleared
+    Seq seq = 0;    // record of the last change
     std::int64_t first_us = 0, last_us = 0;
     std::uint64_t writes = 0;
-    std::string value;     // as the message shows the last one
-    bool is_empty = true;  // the last one is
-    bool removed = false;  // the node that history has goes first
-    bool created = false;  // one that history does not have is there
-    bool written = false;  // it has another value than in history
+    std::string value;     // the last value, formatted for the commit message
+    bool is_empty = true;  // the last value is empty
+    bool removed = false;  // the node in the history must be removed first
+    bool created = false;  // the node must be created in the history
+    bool written = false;  // the value of a node in the history was overwritten
     Seq created_seq = 0;
-    std::uint64_t number = 0;  // among those that this record created
-    PermRef perms;             // of a created one, or new ones
+    std::uint64_t number = 0;  // position among the nodes created by record created_seq
+    PermRef perms;             // set if the node was created or its permissions changed
   };
   using Nodes = std::map<std::string, Node, std::less<>>;
-  /// The node, or else the nearest one above it, of which something is known.
+  /// Returns the entry for `path` or, failing that, for its nearest ancestor that has one.
   [[nodiscard]] Nodes::iterator nearest(std::string_view path);
   void remove(std::string_view path, Node& node);
-  /// True if there was something.
+  /// Erases the entries of all descendants of `path`. Returns true if there were any.
   bool forget_below(std::string_view path);
   void append_lines(std::string& out, std::string_view path, const Node& node) const;
 
-  PermTable perms_;  // outlives what is in nodes_
+  PermTable perms_;  // declared first because nodes_ refers to it
   Nodes nodes_;
-  std::uint64_t created_ = 0;  // by the last record
+  std::uint64_t created_ = 0;  // number of nodes created by the last record
   Seq first_seq_ = 0, last_seq_ = 0;
   std::uint64_t records_ = 0;
   std::int64_t last_us_ = 0;
-  std::int64_t first_us_ = 0;       // of the first node's first change
-  std::int64_t not_before_us_ = 0;  // the next summary
+  std::int64_t first_us_ = 0;       // time of the first pending change
+  std::int64_t not_before_us_ = 0;  // earliest time for the next aggregate
 };
 
 }  // namespace vxs::store

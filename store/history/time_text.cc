@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::size_t kFractionDigits = 6;
 
-/// Appends the last `digits` digits of a number, with zeros in front.
+/// Appends the last `digits` digits of `number`, padded with leading zeros.
 void append_digits(std::string& out, std::int64_t number, std::size_t digits) {
   std::array<char, 20> text{};
   for (std::size_t i = digits; i-- > 0; number /= 10) {
@@ -19,7 +19,7 @@ void append_digits(std::string& out, std::int64_t number, std::size_t digits) {
   out.append(text.data(), digits);
 }
 
-/// The number at the front of `text`, which is taken off it.
+/// Parses and consumes a non-negative number at the start of `text`.
 std::optional<std::int64_t> take_number(std::string_view& text) noexcept {
   std::int64_t number = 0;
   const auto read = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -28,7 +28,7 @@ std::optional<std::int64_t> take_number(std::string_view& text) noexcept {
   return number;
 }
 
-/// ".909123" in µs; 0 if there is none.
+/// Consumes a fraction such as ".909123" and returns it in microseconds, or 0 if there is none.
 std::optional<std::int64_t> take_fraction(std::string_view& text) noexcept {
   if (!text.starts_with('.')) return 0;
   text.remove_prefix(1);
@@ -45,7 +45,7 @@ std::optional<std::int64_t> take_fraction(std::string_view& text) noexcept {
 }  // namespace
 
 void append_utc_time(std::string& out, std::int64_t time_us) {
-  using namespace std::chrono;  // NOLINT(google-build-using-namespace): its operators
+  using namespace std::chrono;  // NOLINT(google-build-using-namespace): for chrono types
   const sys_time<microseconds> time{microseconds{std::max<std::int64_t>(0, time_us)}};
   const auto day = floor<days>(time);
   const year_month_day date{day};
@@ -76,13 +76,13 @@ void append_seconds(std::string& out, std::int64_t time_us) {
 std::optional<std::int64_t> parse_seconds(std::string_view text) noexcept {
   const auto seconds = take_number(text);
   const auto fraction = take_fraction(text);
-  constexpr std::int64_t kMost = std::int64_t{1} << 40U;  // 36,000 years
+  constexpr std::int64_t kMost = std::int64_t{1} << 40U;  // about 35,000 years
   if (!seconds || !fraction || !text.empty() || *seconds > kMost) return std::nullopt;
   return *seconds * kSecondUs + *fraction;
 }
 
 std::optional<std::int64_t> parse_utc_time(std::string_view text) noexcept {
-  using namespace std::chrono;  // NOLINT(google-build-using-namespace): its operators
+  using namespace std::chrono;  // NOLINT(google-build-using-namespace): for chrono types
   std::array<std::int64_t, 6> fields{};
   constexpr std::string_view kBehind = "--T::";
   for (std::size_t i = 0; i < fields.size(); ++i) {

@@ -1,4 +1,5 @@
-// Times as commit messages have them: microseconds since 1970 in, text out, and back.
+// Formats and parses the timestamps in commit messages. Times are microseconds since the Unix
+// epoch.
 #pragma once
 
 #include <cstdint>
@@ -10,12 +11,13 @@ namespace vxs::store {
 
 inline constexpr std::int64_t kSecondUs = 1'000'000;
 
-/// Appends "2026-12-19T22:35:36.909123Z". A time before 1970 counts as 1970, as in git.
+/// Appends a time such as "2026-12-19T22:35:36.909123Z". Times before 1970 are clamped, as in git.
 void append_utc_time(std::string& out, std::int64_t time_us);
-/// Appends "1797719736.909123", for lines that have many times.
+/// Appends a time such as "1797719736.909123", the compact form used in Record lines.
 void append_seconds(std::string& out, std::int64_t time_us);
 
-/// Understands both, with any number of digits of a fraction or none. Nothing for anything else.
+/// These parse the two formats above. The fraction is optional and may have any number of digits.
+/// They return nullopt for any other text.
 [[nodiscard]] std::optional<std::int64_t> parse_utc_time(std::string_view text) noexcept;
 [[nodiscard]] std::optional<std::int64_t> parse_seconds(std::string_view text) noexcept;
 

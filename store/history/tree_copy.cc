@@ -9,13 +9,14 @@
 namespace vxs::store {
 namespace {
 
-/// An object to copy, and what was in its place.
+/// An object to copy, and the object that was previously at the same path.
 struct ToCopy {
   ObjectId id, before;
   bool is_tree = false;
 };
 
-/// What differs below two trees. Both are in git's order.
+/// Appends to `pending` the entries of `current` that differ from `previous`. Both trees are in
+/// Git's sort order.
 void compare(std::string_view now, std::string_view before, std::vector<ToCopy>& steps) {
   const auto is_tree = [](const TreeEntry& entry) { return entry.mode == EntryMode::kDirectory; };
   std::size_t at = 0;
@@ -54,7 +55,7 @@ HistoryResult<void> copy_tree(ObjectStore& objects, PackBuilder& to, const Objec
   while (!steps.empty()) {
     const ToCopy step = steps.back();
     steps.pop_back();
-    // Whatever is below it came with it, or was there before.
+    // Its descendants were either copied along with it or already present.
     if (to.find(step.id)) continue;
     const ObjectType type = step.is_tree ? ObjectType::kTree : ObjectType::kBlob;
     if (auto read = objects.read(step.id, type, now); !read) return read;

@@ -46,7 +46,8 @@ bool Versioned::write(ObjectType type, PackBuilder& pack, ObjectHasher& hasher) 
     note_written(id, place_);
     return false;
   }
-  // Both are the whole size as long as nothing was replaced; keep them disjoint.
+  // If nothing was replaced, the prefix and suffix both cover the whole object. They must not
+  // overlap.
   const std::size_t limit = std::min<std::size_t>(bytes_.size(), written_size_);
   const std::size_t prefix = std::min(prefix_, limit);
   const DeltaBase base{place_, written_size_, prefix, std::min(suffix_, limit - prefix)};

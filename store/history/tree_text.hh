@@ -1,4 +1,5 @@
-// A Git tree object's bytes: finding, adding, patching and removing entries in place.
+// Operations on serialised Git tree objects: finding, inserting, updating and removing entries in
+// place.
 #pragma once
 
 #include <cassert>
@@ -12,45 +13,45 @@
 
 namespace vxs::store {
 
-/// The three modes in our trees.
+/// The three entry modes that the history uses.
 enum class EntryMode : std::uint8_t {
   kFile,     ///< 100644
-  kEscaped,  ///< 100755: a value stored escaped
+  kEscaped,  ///< 100755: the value is escaped or replaced by a placeholder
   kDirectory,
 };
 
-/// Bytes of which an earlier version may lie in a pack: remembers how much of that version's
-/// beginning and end is still untouched.
+/// The editable contents of a Git object. Tracks the prefix and suffix that are unchanged since the
+/// last write, so that the next version can be stored as a delta.
 class Versioned {
  public:
   [[nodiscard]] const std::string& bytes() const noexcept { return bytes_; }
   [[nodiscard]] const ObjectId& id() const noexcept { return id_; }
   [[nodiscard]] const PackPlace& place() const noexcept { return place_; }
-  /// Replaces bytes[at, at + size).
+  /// Replaces bytes[offset, offset + size).
   void replace(std::size_t at, std::size_t size, std::string_view with);
-  /// The bytes are those of the object `id` at `place`.
+  /// Sets the contents to those of the existing object `id`, which is stored at `location`.
   void load(std::string bytes, const ObjectId& id, const PackPlace& place);
-  /// The object `id` exists in the repository: if the bytes turn out to be its, write() has nothing
-  /// to do. REQUIRES: nothing loaded or written.
+  /// Declares that the object `id` exists in the repository, so that write() does nothing if the
+  /// contents hash to it. REQUIRES: nothing has been loaded or written.
   void expect(const ObjectId& id) noexcept {
     assert(id_.is_null());
     id_ = id;
   }
-  /// Writes the bytes as an object unless they are those of id(); returns true if id() changed.
+  /// Adds the contents to `pack` unless they hash to id(). Returns true if id() changed.
   bool write(ObjectType type, PackBuilder& pack, ObjectHasher& hasher);
 
  private:
   void note_written(const ObjectId& id, const PackPlace& place) noexcept;
 
   std::string bytes_;
-  ObjectId id_;  // null: never written
+  ObjectId id_;  // null until the object is loaded or written
   PackPlace place_;
   std::uint64_t written_size_ = 0;
   std::size_t prefix_ = 0;
   std::size_t suffix_ = 0;
 };
 
-/// One entry: its place within the tree's bytes and what it says.
+/// A parsed tree entry and its byte range. `name` points into the tree.
 struct TreeEntry {
   std::size_t at = 0;
   std::size_t size = 0;
@@ -59,11 +60,12 @@ struct TreeEntry {
   ObjectId id;
 };
 
-/// The entry at `at`; nothing at the end or where the bytes are no tree of ours.
+/// Parses the entry at `offset`. Returns nullopt at the end of the tree, or if the entry is
+/// malformed or has an unsupported mode.
 [[nodiscard]] std::optional<TreeEntry> entry_at(std::string_view tree, std::size_t at) noexcept;
 [[nodiscard]] std::optional<TreeEntry> find_entry(std::string_view tree,
                                                   std::string_view name) noexcept;
-/// Calls `visit` with each entry. False if the bytes are no tree of ours.
+/// Calls `visit` for each entry. Returns false if an entry cannot be parsed.
 template <typename Visit>
 bool for_each_entry(std::string_view tree, Visit&& visit) {
   std::size_t at = 0;
@@ -74,15 +76,16 @@ bool for_each_entry(std::string_view tree, Visit&& visit) {
   return at == tree.size();
 }
 
-/// Adds an entry where git's order wants it. It does not look for an entry of the same name: the
-/// caller does.
+/// Inserts an entry in Git's sort order. The caller must ensure that the name is not already
+/// present.
 void insert_entry(Versioned& tree, EntryMode mode, std::string_view name, const ObjectId& id);
 void append_entry(std::string& out, EntryMode mode, std::string_view name, const ObjectId& id);
 void erase_entry(Versioned& tree, const TreeEntry& entry);
-/// Changes mode and id; the modes are both of files or both of directories.
+/// Changes an entry's mode and ID. It cannot turn a file into a directory or vice versa.
 void patch_entry(Versioned& tree, const TreeEntry& entry, EntryMode mode, const ObjectId& id);
 
-/// Git's order of two entries of a tree: directories compare as if with a slash at the end.
+/// Git's sort order for tree entries, in which a directory name compares as if it ended with a
+/// slash.
 [[nodiscard]] bool comes_before(std::string_view a, bool a_is_directory, std::string_view b,
                                 bool b_is_directory) noexcept;
 

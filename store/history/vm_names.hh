@@ -1,5 +1,5 @@
-// What VMs are called, for the subjects of commits: /local/domain/N/name, as the history's tree has
-// it after the record that is written, or before it where that removes the VM.
+// Looks up VM names for commit subjects. The name is the value of /local/domain/N/name in the
+// history's tree after the current record, or before it if the record removes the VM.
 #pragma once
 
 #include <span>
@@ -12,19 +12,20 @@
 
 namespace vxs::store {
 
-/// The same records give the same names, whenever the writer was opened: what is kept is only what
-/// the tree would say again.
+/// A pure cache of the tree, so the same records produce the same names regardless of when the
+/// writer was opened. `tree` and `objects` must outlive this object.
 class VmNames {
  public:
   VmNames(ShadowTree& tree, ObjectStore& objects) : tree_(tree), objects_(objects) {}
 
-  /// As messages show a value; "" if there is none, or none that says who it is.
+  /// Returns the name formatted for a commit message, or "" if the VM has no usable name (see
+  /// vm_name()).
   [[nodiscard]] std::string of(DomId domid);
-  /// To be called before a record's changes are applied to the tree.
+  /// Call this before applying a record's changes to the tree.
   void before(std::span<const Change> changes);
-  /// To be called when its message is made.
+  /// Call this after building the record's commit message.
   void after();
-  /// The tree is another one.
+  /// Call this when the tree has been replaced.
   void clear() {
     names_.clear();
     removed_.clear();

@@ -7,7 +7,7 @@
 namespace vxs::store {
 namespace {
 
-/// Takes the first component off `rest`, which begins with no slash.
+/// Removes and returns the first component of `rest`, which must not start with a slash.
 std::string_view take_name(std::string_view& rest) noexcept {
   const std::string_view name = rest.substr(0, rest.find('/'));
   rest.remove_prefix(std::min(rest.size(), name.size() + 1));
@@ -21,7 +21,7 @@ std::optional<DomId> domid_of(std::string_view name) noexcept {
   return whole ? std::optional(domid) : std::nullopt;
 }
 
-/// "device/vif/0/state" or "backend/vif/3/0/state".
+/// Fills in the device fields from a path such as "device/vif/0/state" or "backend/vif/3/0/state".
 void find_device(XenPath& found, std::string_view rest) noexcept {
   const std::string_view kind = take_name(rest);
   if (kind != "device" && kind != "backend") return;

@@ -1,5 +1,6 @@
-// What a path is about by the rules of Xen's toolstacks and drivers: which VM, which device, which
-// end of it.
+// Interprets Xenstore paths according to the conventions of Xen's toolstacks and drivers:
+// identifies the VM, the device, and the side (frontend, backend or libxl's copy) that a path
+// refers to.
 #pragma once
 
 #include <cstdint>
@@ -11,17 +12,19 @@
 
 namespace vxs::store {
 
+/// The views point into the parsed path.
 struct XenPath {
   enum class Side : std::uint8_t { kNone, kFront, kBack, kToolstack };
-  std::optional<DomId> domid;             ///< the VM; of a back-end the one that it serves
-  DomId keeper = 0;                       ///< in whose home the node is; of a toolstack's node 0
-  Side side = Side::kNone;                ///< kNone: it is about no device
-  std::string_view device_class, device;  ///< "vif", "0"
-  std::string_view rest;                  ///< below the device or the VM's home, without a slash
+  std::optional<DomId> domid;             ///< the VM; for a backend, the frontend's domain
+  DomId keeper = 0;                       ///< N in /local/domain/N; 0 for paths under /libxl
+  Side side = Side::kNone;                ///< kNone if the path is not part of a device
+  std::string_view device_class, device;  ///< for example "vif" and "0"
+  std::string_view rest;                  ///< relative to the device directory or domain path
 };
 [[nodiscard]] XenPath parse_xen_path(std::string_view path) noexcept;
 
-/// "Connected" for "4" (xenbus_state of Xen's public headers); "" for what is no state.
+/// Returns the name of a Xenbus state (enum xenbus_state in Xen's io/xenbus.h), such as "Connected"
+/// for "4". Returns "" unless the value is 1 to 8.
 [[nodiscard]] std::string_view xenbus_state(std::string_view value) noexcept;
 
 }  // namespace vxs::store
