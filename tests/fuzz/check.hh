@@ -1,4 +1,4 @@
-// The invariants of the fuzz targets end here.
+// Assertion helpers and the entry point shared by all fuzz targets.
 #pragma once
 
 #include <cstdio>
@@ -7,19 +7,20 @@
 
 namespace vxs::fuzz {
 
-/// A finding: says what does not hold, then dies as libFuzzer expects it.
+/// If `condition` is false, prints `message` and aborts, which libFuzzer reports as a crash.
 inline void check(bool holds, const char* what) {
   if (holds) return;
-  std::fprintf(stderr, "invariant broken: %s\n", what);
+  std::fprintf(stderr, "check failed: %s\n", what);
   std::abort();
 }
 
-/// True if `part` lies within `whole` in memory (an empty one anywhere in it).
+/// Returns true if `part` points into the memory of `whole`. An empty `part` may be at any
+/// position, including the end.
 inline bool lies_in(std::string_view part, std::string_view whole) {
   return part.data() >= whole.data() && part.data() + part.size() <= whole.data() + whole.size();
 }
 
 }  // namespace vxs::fuzz
 
-// What libFuzzer and replay_main.cc call. Returns 0.
+// The fuzz target, called by libFuzzer or by replay_main.cc. Always returns 0.
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size);

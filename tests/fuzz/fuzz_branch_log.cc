@@ -1,4 +1,5 @@
-// Input: the log of a connection's transactions. What is believed of it is executed.
+// Fuzzes the branch log decoder. The input is the transaction log of one connection. If the log is
+// valid, its open transactions are resumed and committed.
 #include <cstring>
 #include <memory>
 #include <string>
@@ -18,51 +19,51 @@ using namespace vxs::transactions;
 
 std::string encoded(const BranchLogEntry& entry) {
   const std::size_t size = encoded_size(entry);
-  check(size != 0, "what was decoded can be encoded");
-  std::vector<char> exact(size);  // so that one byte too many is seen
+  check(size != 0, "a decoded entry must be encodable");
+  std::vector<char> exact(size);  // no spare capacity, so that ASan detects an overrun
   encode(entry, exact.data());
   return {exact.data(), size};
 }
 
-/// Entry by entry: what is taken is what was written.
+/// Checks that each decoded entry re-encodes to the bytes that it was decoded from.
 void check_entries(std::string_view rest, vxs::store::PermTable& table) {
   while (true) {
     const std::string_view before = rest;
     const auto entry = take_entry(rest, table);
     if (!entry) {
-      check(rest == before, "what is refused is not taken");
+      check(rest == before, "a rejected entry must not be consumed");
       return;
     }
     check(encoded(*entry) == before.substr(0, before.size() - rest.size()),
-          "the encoding is canonical");
+          "the encoding must be canonical");
   }
 }
 
-/// Resumes it, moves it over a commit, and ends it.
+/// Resumes a transaction, rebases it across another commit and ends it.
 void check_resumed(const OpenTransaction& open, const Caller& caller) {
   vxs::fuzz::SmallTree small;
   Head head(small.stats, small.perms, small.tree, 1);
-  // Lists of the log belong to another table.
+  // Decode the entries again, because their permission lists are interned in a different table.
   std::string bytes = encoded({.tx_id = open.id, .kind = BranchLogEntry::Kind::kStarted});
   for (const auto& entry : open.entries) bytes += encoded(entry);
   const auto again = read_branch_log(bytes, small.perms);
   check(again && again->size() == 1 && again->front().entries.size() == open.entries.size(),
-        "a log survives encoding");
+        "the log must round-trip");
   const auto branch = Branch::resume(head, caller, open.id, again->front().entries, HashKey{1, 2});
-  check(branch->base_seq() == 1, "it starts from the head");
+  check(branch->base_seq() == 1, "a resumed branch must be based on the head");
   const vxs::store::Change change{.kind = vxs::store::ChangeKind::kWrite,
                                   .implicit = false,
                                   .path = "/a",
                                   .value = "other",
                                   .perms = {}};
-  check(head.commit({&change, 1}, 2, 0), "the small tree can be written");
+  check(head.commit({&change, 1}, 2, 0), "the concurrent commit must succeed");
   const bool was_doomed = branch->doomed();
   branch->rebase(head);
-  check(branch->doomed() || !was_doomed, "doomed is for ever");
+  check(branch->doomed() || !was_doomed, "a doomed branch must stay doomed");
   const Decision decision = branch->decide(head);
   if (decision.kind != Decision::Kind::kCommit) return;
   branch->release_trees();
-  check(head.commit(decision.changes, 3, 0), "what is decided fits");
+  check(head.commit(decision.changes, 3, 0), "the changes from decide() must apply to the head");
   vxs::fuzz::check_tree(head.tree());
 }
 
@@ -74,7 +75,8 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   check_entries(bytes, table);
   const auto open = read_branch_log(bytes, table);
   if (!open) {
-    check(open.error().offset < size && !open.error().what.empty(), "damage is named");
+    check(open.error().offset < size && !open.error().what.empty(),
+          "an error must have a valid offset and a reason");
     return 0;
   }
   for (const auto& transaction : *open) {

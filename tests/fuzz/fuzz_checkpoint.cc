@@ -1,6 +1,8 @@
-// Input: one byte of flags, then a checkpoint file: as it is (flag 1), or as
-// {section, flags, length u16, payload} blocks that get their headers and
-// checksums here, with a right end block (flag 2) or without.
+// Fuzzes the checkpoint loader. The input is one byte of flags followed by data.
+//
+// If flag 1 is set, the data is used as the checkpoint file. Otherwise it is a sequence of
+// {section, flags, length u16, payload} blocks, to which the target adds headers and checksums.
+// Flag 2 appends a valid end block.
 #include <algorithm>
 #include <string>
 #include <string_view>
@@ -18,7 +20,7 @@ using vxs::fuzz::check;
 using namespace vxs::store;
 
 const std::string kPath = "/checkpoint";
-constexpr std::size_t kFlagsAt = 10;  // in a block's header
+constexpr std::size_t kFlagsAt = 10;  // offset in the block header
 
 CheckpointMeta some_meta() {
   return {.seq = 9,
@@ -29,7 +31,7 @@ CheckpointMeta some_meta() {
           .clean_shutdown = true};
 }
 
-/// Counts entries and lists of a block the way the end block tells them.
+/// Adds the nodes and permission lists in a block to the totals that the end block records.
 void count_entries(Section section, std::string_view payload, std::uint64_t& nodes,
                    std::uint64_t& lists) {
   EntryReader in(payload);
@@ -63,7 +65,7 @@ std::string build_file(std::string_view input, bool add_end) {
     std::string block(kBlockHeaderBytes, '\0');
     block.append(payload);
     seal_block(block, section, index++, seed);
-    if (flags != 0) {  // which seal_block never writes: of a newer version
+    if (flags != 0) {  // seal_block() never sets flags, so simulate a newer format version
       store_le<std::uint16_t>(block.data() + kFlagsAt, flags);
       store_le(block.data(), crc32c(seed, std::string_view(block).substr(sizeof(std::uint32_t))));
     }
@@ -93,19 +95,19 @@ void check_round_trip(const CheckpointMeta& meta, vxs::fuzz::SmallTree& loaded,
                       const SystemState& system) {
   vxs::fuzz::MemoryEnv env;
   check(write_checkpoint(env, "", meta, loaded.tree, system).has_value(),
-        "a loaded tree can be written");
+        "a loaded tree must be writable");
   const std::string path = "/" + checkpoint_name(meta.seq);
   Tree again(loaded.stats, loaded.n0, loaded.n0, loaded.n0);
   SystemState system_again;
   const auto reread = load_checkpoint(env, path, loaded.perms, again, system_again);
-  check(reread.has_value(), "what was written can be loaded");
+  check(reread.has_value(), "the rewritten checkpoint must load");
   check(reread->seq == meta.seq && reread->time_us == meta.time_us &&
             reread->boot_id == meta.boot_id && reread->starts == meta.starts &&
             reread->last_connection == meta.last_connection &&
             reread->clean_shutdown == meta.clean_shutdown && reread->rings == meta.rings,
-        "the meta data are the same");
-  check(again.state_hash() == loaded.tree.state_hash(), "the tree is the same");
-  check(system_again == system, "the state beside the tree is the same");
+        "the metadata must round-trip");
+  check(again.state_hash() == loaded.tree.state_hash(), "the tree must round-trip");
+  check(system_again == system, "the system state must round-trip");
 }
 
 }  // namespace
@@ -122,10 +124,11 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const auto meta = load_checkpoint(env, kPath, small.perms, small.tree, system);
   vxs::fuzz::check_tree(small.tree);
   if (!meta) {
-    check(meta.error().kind != JournalError::Kind::kIo, "the file can be read");
-    check(!meta.error().message.empty(), "an error says what it is");
-    check(small.tree.state_hash() == before, "a bad checkpoint leaves the tree alone");
-    check(system == SystemState{}, "a bad checkpoint leaves the state beside it alone");
+    check(meta.error().kind != JournalError::Kind::kIo,
+          "corruption must not be reported as an I/O error");
+    check(!meta.error().message.empty(), "an error must have a message");
+    check(small.tree.state_hash() == before, "a failed load must not modify the tree");
+    check(system == SystemState{}, "a failed load must not modify the system state");
     return 0;
   }
   check_round_trip(*meta, small, system);

@@ -1,4 +1,4 @@
-// Input: bytes to show, which are also read as a shown text.
+// Fuzzes escaping and unescaping. The input is used both as raw bytes and as escaped text.
 #include <string>
 #include <string_view>
 
@@ -10,12 +10,12 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   using namespace vxs::protocol;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   const std::string shown = escaped(bytes);
-  check(shown.size() <= 4 * bytes.size(), "four bytes for one at most");
-  for (const char c : shown) check(c >= ' ' && c <= '~', "only printable ASCII comes out");
-  check(unescape(shown) == bytes, "unescape is the inverse");
+  check(shown.size() <= 4 * bytes.size(), "each byte must expand to at most four");
+  for (const char c : shown) check(c >= ' ' && c <= '~', "the output must be printable ASCII");
+  check(unescape(shown) == bytes, "unescape() must invert escaped()");
   if (const auto raw = unescape(bytes)) {
-    check(raw->size() <= bytes.size(), "unescaping never grows");
-    check(unescape(escaped(*raw)) == raw, "what was read can be shown again");
+    check(raw->size() <= bytes.size(), "unescaping must not increase the length");
+    check(unescape(escaped(*raw)) == raw, "unescaped bytes must round-trip");
   }
   return 0;
 }

@@ -1,4 +1,5 @@
-// Input: a record type, a byte to flip, then the record's payload.
+// Fuzzes journal frames and the record decoder. The input is one byte for the record type, one byte
+// that selects the position to corrupt, and the record's payload.
 #include <algorithm>
 #include <string>
 #include <string_view>
@@ -23,7 +24,7 @@ bool same(const Origin& a, const Origin& b) {
          a.pid == b.pid && a.uid == b.uid && a.command == b.command && a.ordinal == b.ordinal;
 }
 
-/// Equal in what the kind of change uses.
+/// Compares only the fields that are meaningful for the kind of change.
 bool same(const Change& a, const Change& b) {
   if (a.kind != b.kind || a.path != b.path) return false;
   const bool has_value = a.kind == ChangeKind::kCreate || a.kind == ChangeKind::kWrite;
@@ -76,13 +77,13 @@ bool same(const Record& a, const Record& b) {
 std::string encode(const Record& record) {
   RecordEncoder encoder;
   std::size_t size = 0;
-  check(encoder.measure(record, size), "what was decoded can be encoded");
-  std::vector<char> exact(size);  // so that one byte too many is seen
+  check(encoder.measure(record, size), "a decoded record must be encodable");
+  std::vector<char> exact(size);  // no spare capacity, so that ASan detects an overrun
   encoder.write(record, exact.data());
   return {exact.data(), size};
 }
 
-/// A frame around the payload parses to the same; one changed byte is noticed.
+/// Checks that a frame containing `payload` round-trips and that corruption is detected.
 void check_frame(std::uint16_t type, std::string_view payload, unsigned flip) {
   std::string frame(frame_bytes(payload.size()), 'x');
   payload.copy(frame.data() + kFrameHeaderBytes, payload.size());
@@ -91,27 +92,27 @@ void check_frame(std::uint16_t type, std::string_view payload, unsigned flip) {
   const auto parsed = parse_frame(frame, kSeed);
   check(parsed && parsed->seq == kSeq && parsed->type == type && parsed->payload == payload &&
             parsed->flags == kFrameMaySkip && parsed->bytes == frame.size(),
-        "a frame parses to what was put");
+        "the frame must round-trip");
   check(!parse_frame(std::string_view(frame).substr(0, frame.size() - 1), kSeed),
-        "a cut frame is no frame");
-  check(!parse_frame(frame, kSeed + 1), "another segment's frame is no frame");
+        "a truncated frame must be rejected");
+  check(!parse_frame(frame, kSeed + 1), "a frame from another segment must be rejected");
   const std::size_t at = flip % (kFrameHeaderBytes + payload.size());
   frame[at] = static_cast<char>(frame[at] ^ 0x10);
-  check(!parse_frame(frame, kSeed), "a changed byte is noticed");
+  check(!parse_frame(frame, kSeed), "a corrupt frame must be rejected");
 }
 
-/// As recovery does it; an older snapshot must not notice.
+/// Applies a commit as recovery does, and checks that an earlier snapshot is unaffected.
 void apply_to_tree(const CommitRecord& commit, vxs::fuzz::SmallTree& small) {
   const Tree before = small.tree;
   const std::uint64_t hash = before.state_hash();
   for (const Change& change : commit.changes) {
     const std::uint64_t last = small.tree.state_hash();
     if (!small.tree.apply(change, commit.seq)) {
-      check(small.tree.state_hash() == last, "a refused change changes nothing");
+      check(small.tree.state_hash() == last, "a rejected change must not modify the tree");
     }
   }
   vxs::fuzz::check_tree(small.tree);
-  check(before.state_hash() == hash, "a snapshot does not change");
+  check(before.state_hash() == hash, "the snapshot must not change");
 }
 
 }  // namespace
@@ -129,17 +130,18 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const auto record = decoder.decode(kSeq, type, payload);
   if (!record) {
     check(is_known(type) == (record.error() == RecordDecoder::Failure::kMalformed),
-          "the failure fits");
+          "the error must be kMalformed if and only if the type is known");
     return 0;
   }
-  check(is_known(type), "an unknown type is none");
-  check(record_seq(**record) == kSeq, "the record has its frame's Seq");
-  check(static_cast<std::uint16_t>(RecordEncoder::type_of(**record)) == type, "the type is kept");
+  check(is_known(type), "an unknown record type must be rejected");
+  check(record_seq(**record) == kSeq, "the record must have the frame's sequence number");
+  check(static_cast<std::uint16_t>(RecordEncoder::type_of(**record)) == type,
+        "the record type must be preserved");
   const std::string encoded = encode(**record);
   RecordDecoder other(small.perms);
   const auto again = other.decode(kSeq, type, encoded);
-  check(again.has_value() && same(**record, **again), "a record survives encoding");
-  check(encode(**again) == encoded, "the encoding is canonical");
+  check(again.has_value() && same(**record, **again), "the record must round-trip");
+  check(encode(**again) == encoded, "the encoding must be canonical");
   if (const auto* commit = std::get_if<CommitRecord>(*record)) apply_to_tree(*commit, small);
   return 0;
 }

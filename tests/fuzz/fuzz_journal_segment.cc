@@ -1,7 +1,8 @@
-// Input: flags, a fault {position u16, length u8, pattern u8}, then one byte for
-// each record: its payload's length and whether a batch begins with it. A right
-// segment is built of that, the fault put into it, and the scan's story checked.
-// Faults: bytes changed, the file cut, or a right frame in another one's place.
+// Fuzzes SegmentScan. The target builds a valid segment, injects a fault and checks the result of
+// the scan. A fault corrupts bytes, truncates the file or overwrites one frame with another.
+//
+// The input is one byte of flags, a fault {position u16, length u8, pattern u8}, and one byte per
+// record, which gives the payload length and whether the record starts a batch.
 #include <algorithm>
 #include <string>
 #include <string_view>
@@ -67,7 +68,8 @@ void append_batch(Segment& segment, std::string_view commands) {
   const std::size_t at = segment.file.size();
   BatchHeader header;
   header.first_seq = kFirstSeq + segment.payloads.size();
-  // What had been written was safe by then, or (0x80) only what came before that.
+  // All earlier batches are durable, unless bit 0x80 is set, in which case the durable sequence
+  // number does not advance.
   const bool lags = (static_cast<unsigned char>(commands.front()) & 0x80U) != 0;
   if (!segment.batches.empty()) {
     header.durable_up_to = lags ? segment.batches.back().durable_up_to : segment.last_seq();
@@ -101,11 +103,11 @@ Segment build(unsigned flags, std::string_view commands) {
     append_batch(segment, commands.substr(0, size));
     commands.remove_prefix(size);
   }
-  segment.file.append(256, '\0');  // preallocated
+  segment.file.append(256, '\0');  // preallocated space
   return segment;
 }
 
-/// Puts a frame of the segment in the place of another that is as long.
+/// Overwrites one frame with another frame of the same length. Returns the overwritten range.
 Extent swap_frame(Segment& segment, std::size_t from_index, std::size_t to_index) {
   const Extent from = segment.frames[from_index % segment.frames.size()];
   const Extent to = segment.frames[to_index % segment.frames.size()];
@@ -115,7 +117,7 @@ Extent swap_frame(Segment& segment, std::size_t from_index, std::size_t to_index
   return to;
 }
 
-/// Returns what the fault may have changed.
+/// Injects the fault and returns the byte range that it may have changed.
 Extent put_fault(Segment& segment, unsigned flags, std::size_t position, std::size_t length,
                  unsigned char pattern) {
   if ((flags & kFaultFlag) == 0) return {};
@@ -137,17 +139,19 @@ void judge(const Segment& segment, unsigned flags, const Extent& fault, Seq read
   using Step = SegmentScan::Step;
   const bool is_untouched = fault.begin == fault.end;
   if (is_untouched) {
-    check(read == segment.last_seq() && end == Step::kEnd, "a right segment is read to its end");
+    check(read == segment.last_seq() && end == Step::kEnd,
+          "an intact segment must be read completely");
   }
   const bool is_same_boot = (flags & kSameBootFlag) != 0;
   const bool is_disk = segment.identity.durability == Durability::kDisk;
   if (segment.identity.kind == SegmentKind::kMapped) {
     if (read == segment.last_seq()) return;
-    check(end == (is_same_boot ? Step::kDamaged : Step::kTorn), "a published record is missed");
+    check(end == (is_same_boot ? Step::kDamaged : Step::kTorn),
+          "the loss of a published record must be reported");
     return;
   }
-  Seq known_safe = 0;    // by the headers that certainly survived
-  Seq perhaps_safe = 0;  // by any
+  Seq known_safe = 0;    // according to the batch headers that are intact
+  Seq perhaps_safe = 0;  // according to all batch headers
   for (const Segment::Batch& batch : segment.batches) {
     perhaps_safe = std::max(perhaps_safe, batch.durable_up_to);
     if (!fault.touches(batch.at, kBatchHeaderBytes)) {
@@ -155,10 +159,11 @@ void judge(const Segment& segment, unsigned flags, const Extent& fault, Seq read
     }
   }
   if (read < known_safe && (is_disk || is_same_boot)) {
-    check(end == Step::kDamaged, "what was safe is never cut in silence");
+    check(end == Step::kDamaged, "the loss of a durable record must be reported as corruption");
   }
   if (read >= perhaps_safe && is_disk) {
-    check(end != Step::kDamaged, "what was never safe may be torn");
+    check(end != Step::kDamaged,
+          "the loss of non-durable records must not be reported as corruption");
   }
 }
 
@@ -178,12 +183,13 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   SegmentScan::Step step = scan.next();
   for (; step == SegmentScan::Step::kRecord; step = scan.next()) {
     ++read;
-    check(read <= segment.last_seq(), "no more records than were written");
+    check(read <= segment.last_seq(), "the scan must not return more records than were written");
     check(scan.frame().seq == read && scan.frame().type == kType &&
               scan.frame().payload == segment.payloads[read - kFirstSeq],
-          "every record read is the one written");
+          "each record must match the one that was written");
   }
-  if (step != SegmentScan::Step::kEnd) check(!scan.reason().empty(), "a bad end has a reason");
+  if (step != SegmentScan::Step::kEnd)
+    check(!scan.reason().empty(), "a failed scan must report a reason");
   judge(segment, flags, fault, read, step);
   return 0;
 }

@@ -1,4 +1,5 @@
-// Input: one byte of flags, two of the caller's domid, then the path.
+// Fuzzes path validation. The input is one byte of flags, the caller's domid (two bytes) and the
+// path.
 #include <cstdint>
 #include <cstring>
 #include <string>
@@ -18,19 +19,21 @@ void check_canonical(std::string_view path) {
   std::string joined;
   std::size_t count = 0;
   for (const std::string_view name : PathComponents(path)) {
-    check(!name.empty() && lies_in(name, path), "components are parts of the path");
+    check(!name.empty() && lies_in(name, path), "components must be non-empty views of the path");
     if (!is_special(path) || count > 0) joined += '/';
     joined += name;
     ++count;
-    if (joined.size() == path.size()) check(name == base_name(path), "base name is the last");
+    if (joined.size() == path.size())
+      check(name == base_name(path), "base_name() must return the last component");
   }
-  check((joined.empty() ? std::string_view("/") : joined) == path, "components make the path");
+  check((joined.empty() ? std::string_view("/") : joined) == path,
+        "the joined components must equal the path");
   std::size_t steps = 0;
   for (std::string_view at = path; at != "/"; at = parent_path(at)) {
-    check(!at.empty() && ++steps <= count, "parents end at the root");
+    check(!at.empty() && ++steps <= count, "the chain of parents must end at the root");
   }
-  check(steps == count, "as many parents as components");
-  check(parent_path("/").empty(), "the root has no parent");
+  check(steps == count, "the number of ancestors must equal the number of components");
+  check(parent_path("/").empty(), "the root must have no parent");
 }
 
 }  // namespace
@@ -46,17 +49,19 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
 
   std::string scratch = "old";
   const auto path = canonicalize_path(raw, context, scratch);
-  check(path.has_value() == is_valid_plainly(raw, context), "plain rules agree");
+  check(path.has_value() == is_valid_plainly(raw, context),
+        "the result must match the reference implementation");
   if (!path) {
-    check(path.error() == Error::kInval, "the only error is EINVAL");
+    check(path.error() == Error::kInval, "the error must be EINVAL");
     return 0;
   }
   const bool is_relative = raw.front() != '/' && raw.front() != '@';
-  check(lies_in(*path, is_relative ? std::string_view(scratch) : raw), "view where promised");
-  check(path->ends_with(raw), "a canonical path ends as it was given");
+  check(lies_in(*path, is_relative ? std::string_view(scratch) : raw),
+        "the result must point into the documented buffer");
+  check(path->ends_with(raw), "the canonical path must end with the input");
   std::string other;
   const auto again = canonicalize_path(*path, context, other);
-  check(again.has_value() && *again == *path, "canonical paths are fixed points");
+  check(again.has_value() && *again == *path, "canonicalisation must be idempotent");
   check_canonical(*path);
   return 0;
 }

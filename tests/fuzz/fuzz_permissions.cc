@@ -1,4 +1,4 @@
-// Input: what follows SET_PERMS' path.
+// Fuzzes the permission list parser. The input is the part of a SET_PERMS payload after the path.
 #include <algorithm>
 #include <string>
 #include <string_view>
@@ -9,8 +9,7 @@
 
 namespace {
 
-/// The number of an entry that was accepted, read once more in plain words;
-/// anything over 65535 counts as 65536.
+/// A reference parser for the domid of a valid entry. Values above 65535 saturate at 65536.
 unsigned plain_number(std::string_view entry) {
   std::string_view digits = entry.substr(1);
   const bool is_hex = digits.starts_with("0x") || digits.starts_with("0X");
@@ -32,27 +31,29 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const std::string_view text(reinterpret_cast<const char*>(data), size);
   const auto entries = parse_perm_entries(text);
   if (!entries) {
-    check(entries.error() == Error::kInval, "the only error is EINVAL");
+    check(entries.error() == Error::kInval, "the error must be EINVAL");
     return 0;
   }
-  check(!entries->empty(), "a list has an owner");
-  check(entries->size() == count_strings(text), "one entry for each string");
-  check(entries->front().domid != vxs::kDomIdAny, "everybody owns nothing");
+  check(!entries->empty(), "the list must have an owner");
+  check(entries->size() == count_strings(text), "there must be one entry per string");
+  check(entries->front().domid != vxs::kDomIdAny, "the owner must not be kDomIdAny");
   std::string_view rest = text;
   for (const PermEntry& entry : *entries) {
     const auto cut = split_first(rest);
-    check(cut.has_value() && !cut->first.empty(), "an entry has a text");
-    check(entry.domid == plain_number(cut->first), "the domid is the one written");
-    check(access_letter(entry.access) == cut->first.front(), "the letter is the one written");
+    check(cut.has_value() && !cut->first.empty(), "each entry must come from a non-empty string");
+    check(entry.domid == plain_number(cut->first), "the domid must match the input");
+    check(access_letter(entry.access) == cut->first.front(),
+          "the access letter must match the input");
     rest = cut->rest;
-    check(entry.incarnation == 0, "incarnations are bound later");
-    check(access_from_letter(access_letter(entry.access)) == entry.access, "letters are inverse");
+    check(entry.incarnation == 0, "the parser must not set an incarnation");
+    check(access_from_letter(access_letter(entry.access)) == entry.access,
+          "access letters must round-trip");
   }
   std::string printed;
   append_perm_entries(*entries, printed);
-  check(parse_perm_entries(printed) == *entries, "the printed list parses to the same");
+  check(parse_perm_entries(printed) == *entries, "the list must round-trip");
   std::string again;
   append_perm_entries(*parse_perm_entries(printed), again);
-  check(again == printed, "the printed form is canonical");
+  check(again == printed, "the printed form must be canonical");
   return 0;
 }

@@ -1,5 +1,6 @@
-// Input: a program of what three guests and the toolstack do. Each step is an operation byte and
-// its operands. A fourth guest behaves and has to be answered whatever the others did.
+// Fuzzes the ring transport. The input is a sequence of actions by three hostile guests and the
+// toolstack, each encoded as an opcode byte followed by its operands. A fourth, well-behaved guest
+// must still receive a reply afterwards.
 #include <array>
 #include <cstring>
 #include <memory>
@@ -24,11 +25,11 @@ using test::MemoryHypervisor;
 constexpr DomId kHostile = 3;
 constexpr DomId kVictim = 4;
 constexpr int kMaxSteps = 2000;
-// Longer than any ring waits for its second look.
+// Simulated time per loop iteration. Longer than the maximum delay before a ring is polled again.
 constexpr std::int64_t kPassUs = 2'000'000;
 constexpr std::size_t kMaxOutbox = 256 * 1024 + 4112;
 
-// Goes on with each pass of the loop only, so that an input always does the same.
+// A clock that advances only once per loop iteration, so that runs are deterministic.
 class PassClock final : public daemon::Clock {
  public:
   std::int64_t now_us = 1;
@@ -36,7 +37,7 @@ class PassClock final : public daemon::Clock {
   std::int64_t monotonic_us() override { return now_us; }
 };
 
-// Reads operands; zeroes once the input is used up.
+// Reads operands from the input. Returns zeros once the input is exhausted.
 class Input {
  public:
   Input(const unsigned char* data, std::size_t size) : data_(data), size_(size) {}
@@ -82,14 +83,16 @@ class World {
   }
   ~World() {
     for (DomId domid = 1; domid <= kVictim; ++domid) rings_.detach(domid);
-    check(xen_.mapped == 0 && xen_.bound() == 0, "nothing stays mapped or bound");
+    check(xen_.mapped == 0 && xen_.bound() == 0,
+          "all pages must be unmapped and all ports unbound");
   }
 
   void run(Input& input) {
     for (int steps = 0; !input.empty() && steps < kMaxSteps; ++steps) step(input);
     for (DomId domid = 1; domid <= kVictim; ++domid) {
       if (guests_[domid].connection == nullptr) continue;
-      check(guests_[domid].connection->outbox.unsent() <= kMaxOutbox, "output is bounded");
+      check(guests_[domid].connection->outbox.unsent() <= kMaxOutbox,
+            "unsent output must be bounded");
     }
     check_victim();
   }
@@ -109,7 +112,7 @@ class World {
 
   static std::unique_ptr<daemon::Sessions> open_sessions() {
     auto area = daemon::SessionArea::create({.slots = 8, .output_limit = 1U << 20});
-    check(area.has_value(), "there is memory for sessions");
+    check(area.has_value(), "creating the session area must succeed");
     return daemon::Sessions::over(std::move(*area));
   }
 
@@ -136,7 +139,7 @@ class World {
   void pass() {
     clock_.now_us += kPassUs;
     loop_.run_once(true);
-    rings_.look_at_expected();  // the loop's timer knows the real time only
+    rings_.look_at_expected();  // called directly, because the loop's timer uses the real clock
     rings_.serve_backlog();
     server_.end_of_pass();
     rings_.flush();
@@ -151,10 +154,10 @@ class World {
       case 0:
         page.store(std::size_t{input.byte()} * 8 % 2080 & ~std::size_t{3}, input.word());
         break;
-      case 1:  // the words behind the rings
+      case 1:  // overwrite a control field after the ring buffers
         page.store(2048 + std::size_t{input.byte()} % 8 * 4, input.word());
         break;
-      case 2: {  // indices that can be
+      case 2: {  // set the indices to consistent values
         const bool requests = input.byte() % 2 == 0;
         const std::uint32_t at = input.word();
         page.store(requests ? protocol::kRingReqCons : protocol::kRingRspCons, at);
@@ -166,7 +169,7 @@ class World {
         (void)guest.ring->put(input.bytes(input.byte()));
         break;
       case 4:
-      case 5: {  // a request with strings and perhaps a transaction
+      case 5: {  // send a request with a random payload and transaction id
         const std::uint32_t type = input.byte() % 27U;
         const std::uint32_t tx_id = input.byte() % 4U;
         (void)guest.ring->put(
@@ -174,7 +177,7 @@ class World {
         signal(domid);
         break;
       }
-      case 6: {  // a long one
+      case 6: {  // send a large request
         const std::string big(std::size_t{input.byte()} * 17, 'x');
         (void)guest.ring->put(support::RingGuest::frame(11, std::string("/a\0", 3) + big));
         signal(domid);
@@ -219,8 +222,8 @@ class World {
     }
   }
 
-  // The behaving guest asks, and is answered within a few turns of everybody. It may go on with a
-  // request without another signal.
+  // Checks that the well-behaved guest receives a reply within a few loop iterations. The guest
+  // sends the second part of its request without signalling the event channel, which is allowed.
   void check_victim() {
     Guest& victim = guests_[kVictim];
     const std::string request = support::RingGuest::frame(2, std::string_view("/\0", 2), 0, 4711);
@@ -236,10 +239,10 @@ class World {
       }
       const auto frame = victim.ring->next();
       if (!frame) continue;
-      check(frame->header.req_id == 4711, "the answer belongs to the request");
+      check(frame->header.req_id == 4711, "the reply must match the request id");
       return;
     }
-    check(false, "the behaving guest is answered");
+    check(false, "the well-behaved guest must receive a reply");
   }
 
   store::PermTable perms_;

@@ -1,6 +1,9 @@
-// Input: a state stream, or (first byte odd) the records of one, which get a header and an end
-// here. What is read can be written and read again; what a state is made of makes the same stream
-// twice.
+// Fuzzes the state stream reader and importer. The first byte holds flags and the rest is a state
+// stream. If the first byte is odd, the rest contains only records, and the target adds a header
+// and an END record.
+//
+// Checks that valid records round-trip, and that repeatedly importing and exporting a state
+// produces the same stream.
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,7 +23,7 @@ using vxs::fuzz::lies_in;
 using namespace vxs::protocol::migration;
 namespace migration = vxs::store::migration;
 
-/// "/" and the special nodes, with what they need.
+/// A tree containing only "/" and the special nodes, together with its dependencies.
 struct FirstTree {
   vxs::store::PermTable perms;
   vxs::store::TreeStats stats;
@@ -28,20 +31,25 @@ struct FirstTree {
   vxs::store::Tree tree{stats, n0, n0, n0};
 };
 
+// A visitor that checks the invariants of a decoded record.
 struct InStream {
   std::string_view stream;
 
   void operator()(const Connection& one) const {
-    check(lies_in(one.input, stream) && lies_in(one.output, stream), "bytes are the stream's");
-    check(one.id != 0 && one.partial <= one.output.size(), "a connection can be");
+    check(lies_in(one.input, stream) && lies_in(one.output, stream),
+          "connection buffers must point into the stream");
+    check(one.id != 0 && one.partial <= one.output.size(),
+          "a connection must have a valid id and partial length");
   }
   void operator()(const Watch& one) const {
-    check(lies_in(one.path, stream) && lies_in(one.token, stream), "strings are the stream's");
-    check(one.token.find('\0') == std::string_view::npos, "a token has no NUL");
+    check(lies_in(one.path, stream) && lies_in(one.token, stream),
+          "strings must point into the stream");
+    check(one.token.find('\0') == std::string_view::npos, "a token must not contain a NUL");
   }
   void operator()(const Node& one) const {
-    check(lies_in(one.path, stream) && lies_in(one.value, stream), "strings are the stream's");
-    check(one.connection != 0 || !one.perms.empty(), "a node of the store has an owner");
+    check(lies_in(one.path, stream) && lies_in(one.value, stream),
+          "strings must point into the stream");
+    check(one.connection != 0 || !one.perms.empty(), "a committed node must have an owner");
   }
   void operator()(const Domain& one) const { quotas(one.quotas); }
   void operator()(const GlobalQuota& one) const {
@@ -52,17 +60,19 @@ struct InStream {
 
   void quotas(std::span<const QuotaValue> list) const {
     for (const auto& quota : list) {
-      check(lies_in(quota.name, stream) && !quota.name.empty(), "a quota has a name");
+      check(lies_in(quota.name, stream) && !quota.name.empty(), "a quota must have a name");
     }
   }
 };
 
-/// Reads all, writes what can be written, and reads that beside the first again.
+/// Copies all writable records to a second stream, then checks that copying that stream reproduces
+/// it exactly.
 void check_records(std::string_view stream) {
   auto reader = StreamReader::open(stream);
   if (!reader) {
-    check(reader.error().record == 0 && reader.error().offset <= stream.size(), "offset in header");
-    check(!describe(reader.error()).empty(), "an error says what it is");
+    check(reader.error().record == 0 && reader.error().offset <= stream.size(),
+          "a header error must have record 0 and a valid offset");
+    check(!describe(reader.error()).empty(), "an error must have a message");
     return;
   }
   std::string again;
@@ -71,35 +81,36 @@ void check_records(std::string_view stream) {
   while (!whole) {
     const auto record = reader->next();
     if (!record) {
-      check(record.error().offset <= stream.size(), "the offset lies in the stream");
-      check(record.error().record == reader->record(), "the record is the last one");
-      check(!describe(record.error()).empty(), "an error says what it is");
+      check(record.error().offset <= stream.size(), "the error offset must be within the stream");
+      check(record.error().record == reader->record(),
+            "the error must refer to the current record");
+      check(!describe(record.error()).empty(), "an error must have a message");
       return;
     }
     std::visit(InStream{stream}, *record);
     check(writer.put(*record) || std::holds_alternative<Unknown>(*record) ||
               std::holds_alternative<Watch>(*record) ||
               std::holds_alternative<Transaction>(*record),
-          "what was read can be written");
+          "a decoded record must be writable");
     whole = std::holds_alternative<End>(*record);
   }
   auto second = StreamReader::open(again);
-  check(second.has_value(), "what was written is a stream");
+  check(second.has_value(), "the copy must have a valid header");
   std::string third;
   StreamWriter third_writer(third, second->version());
   for (whole = false; !whole;) {
     const auto record = second->next();
-    check(record.has_value(), "what was written can be read");
-    check(third_writer.put(*record), "and written");
+    check(record.has_value(), "the copied record must be readable");
+    check(third_writer.put(*record), "the copied record must be writable");
     whole = std::holds_alternative<End>(*record);
   }
-  check(third == again, "the second time it is the same");
+  check(third == again, "both copies must be identical");
 }
 
 std::string exported(const vxs::store::Tree& tree, const vxs::store::SystemState& system,
                      const std::vector<migration::LiveConnection>& connections) {
   auto done = migration::export_state(tree, system, connections, {});
-  check(done.has_value(), "an imported state can be exported");
+  check(done.has_value(), "an imported state must be exportable");
   return std::move(done->stream);
 }
 
@@ -109,18 +120,19 @@ void check_state(std::string_view stream) {
   auto imported = migration::import_state(stream, {}, first.perms, first.tree);
   vxs::fuzz::check_tree(first.tree);
   if (!imported) {
-    check(first.tree.state_hash() == before, "a bad stream leaves the tree alone");
-    check(!imported.error().message.empty(), "an error says what it is");
+    check(first.tree.state_hash() == before, "a failed import must not modify the tree");
+    check(!imported.error().message.empty(), "an error must have a message");
     return;
   }
-  // The first export adds the own ring where there was none; after that nothing changes any more.
+  // The first export adds the ring of the daemon's own domain if it is missing. Later exports must
+  // be identical.
   std::string once = exported(first.tree, imported->system, imported->connections);
   for (int i = 0; i < 2; ++i) {
     FirstTree next;
     const auto again = migration::import_state(once, {}, next.perms, next.tree);
-    check(again.has_value(), "what was exported can be imported");
+    check(again.has_value(), "an exported state must be importable");
     std::string twice = exported(next.tree, again->system, again->connections);
-    check(i == 0 || twice == once, "the second time it is the same");
+    check(i == 0 || twice == once, "repeated exports must be identical");
     once = std::move(twice);
   }
   migration::settle_offline(first.tree, {}, *imported);
@@ -138,7 +150,7 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
                         (data[0] & 4U) != 0 ? ByteOrder::kBig : ByteOrder::kLittle);
     stream += input;
     stream.resize((stream.size() + 7) & ~std::size_t{7});
-    check(writer.put(End{}), "an end can be written");
+    check(writer.put(End{}), "writing the END record must succeed");
   }
   check_records(stream);
   check_state(stream);

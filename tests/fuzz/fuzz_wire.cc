@@ -1,4 +1,5 @@
-// Input: one byte that says in what pieces the stream arrives, then the stream.
+// Fuzzes the frame decoder. The input is one byte that selects the fragment size, followed by the
+// byte stream.
 #include <algorithm>
 #include <string>
 #include <string_view>
@@ -14,7 +15,7 @@ using vxs::fuzz::lies_in;
 using namespace vxs::protocol;
 
 struct Decoded {
-  std::vector<std::string> frames;  // header and payload, encoded again
+  std::vector<std::string> frames;  // re-encoded header and payload of each frame
   DecodeStatus end = DecodeStatus::kNeedMore;
   std::string left;
   friend bool operator==(const Decoded&, const Decoded&) = default;
@@ -28,22 +29,27 @@ std::string encode_again(const DecodeResult& frame) {
 void check_one(const DecodeResult& result, std::string_view buffered) {
   switch (result.status) {
     case DecodeStatus::kFrame:
-      check(result.consumed == kHeaderSize + result.header.len, "consumed is the frame's length");
-      check(result.consumed <= buffered.size(), "consumed what is there");
-      check(result.payload.size() == result.header.len, "payload is as long as said");
-      check(result.payload.size() <= kMaxPayload, "payload is within the limit");
-      check(lies_in(result.payload, buffered), "payload is a view of the buffer");
-      check(encode_again(result) == buffered.substr(0, result.consumed), "frame encodes again");
-      check(result.missing == 0, "a frame misses nothing");
+      check(result.consumed == kHeaderSize + result.header.len,
+            "consumed must equal the frame length");
+      check(result.consumed <= buffered.size(), "consumed must not exceed the buffer");
+      check(result.payload.size() == result.header.len, "the payload length must match the header");
+      check(result.payload.size() <= kMaxPayload, "the payload must not exceed the limit");
+      check(lies_in(result.payload, buffered), "the payload must point into the buffer");
+      check(encode_again(result) == buffered.substr(0, result.consumed),
+            "the frame must round-trip");
+      check(result.missing == 0, "a complete frame must have no missing bytes");
       break;
     case DecodeStatus::kNeedMore:
-      check(result.missing > 0, "something is missing");
-      check(buffered.size() + result.missing <= kHeaderSize + kMaxPayload, "wait is bounded");
-      check(result.consumed == 0 && result.payload.empty(), "nothing taken yet");
+      check(result.missing > 0, "an incomplete frame must have missing bytes");
+      check(buffered.size() + result.missing <= kHeaderSize + kMaxPayload,
+            "an incomplete frame must not exceed the maximum size");
+      check(result.consumed == 0 && result.payload.empty(),
+            "an incomplete frame must not be consumed");
       break;
     case DecodeStatus::kTooLong:
-      check(result.header.len > kMaxPayload, "too long means over the limit");
-      check(result.consumed == 0 && result.payload.empty(), "nothing taken of a long frame");
+      check(result.header.len > kMaxPayload, "kTooLong requires a length above the limit");
+      check(result.consumed == 0 && result.payload.empty(),
+            "an oversized frame must not be consumed");
       break;
   }
 }
@@ -74,16 +80,17 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   if (size == 0) return 0;
   const std::string_view stream(reinterpret_cast<const char*>(data) + 1, size - 1);
   const Decoded whole = decode(stream, stream.size() + 1);
-  check(whole == decode(stream, std::size_t{data[0]} + 1), "fragments decode as the whole");
+  check(whole == decode(stream, std::size_t{data[0]} + 1),
+        "fragmentation must not affect the result");
   for (const std::string& frame : whole.frames) {
     const DecodeResult result = decode_frame(frame);
     check(message_name(result.header.type) != "UNKNOWN" || !is_request_type(result.header.type),
-          "every request has a name");
+          "every request type must have a name");
     std::string built;
     check(append_frame(built, static_cast<MessageType>(result.header.type), result.header.req_id,
                        result.header.tx_id, result.payload),
-          "what was decoded can be sent");
-    check(built == frame, "append_frame writes what decode_frame reads");
+          "a decoded frame must be encodable");
+    check(built == frame, "append_frame() must invert decode_frame()");
   }
   return 0;
 }

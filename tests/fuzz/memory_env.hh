@@ -1,5 +1,5 @@
-// An Env whose files are strings, so that a fuzz target reads and writes whole
-// files without a system call. One thread. Mappings are not offered.
+// An in-memory Env, which lets fuzz targets and tests read and write files without system calls.
+// Memory mappings are not supported. Not thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +15,7 @@ namespace vxs::fuzz {
 
 class MemoryEnv final : public store::Env {
  public:
+  /// Creates or replaces the file at `path`.
   void put(const std::string& path, std::string content);
 
   store::IoResult<std::unique_ptr<store::EnvFile>> create_file(const std::string& path) override;

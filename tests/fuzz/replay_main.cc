@@ -1,5 +1,7 @@
-// Runs a fuzz target over kept inputs, in builds without libFuzzer, so that a
-// finding once made stays a test: replay FILE-OR-DIRECTORY...
+// Runs a fuzz target on saved inputs in builds without libFuzzer, so that past findings serve as
+// regression tests.
+//
+// Usage: fuzz_replay_<name> FILE-OR-DIRECTORY...
 #include <cstdio>
 #include <filesystem>
 #include <string>
@@ -11,8 +13,9 @@
 namespace {
 
 void run_file(const std::filesystem::path& file) {
-  std::fprintf(stderr, "%s\n", file.filename().c_str());  // the last one named is the one that died
-  const std::string input = vxs::store::read_text(file).value();  // throws if it cannot be read
+  // Print the name first, so that the last line of output identifies an input that crashes.
+  std::fprintf(stderr, "%s\n", file.filename().c_str());
+  const std::string input = vxs::store::read_text(file).value();  // throws on a read error
   LLVMFuzzerTestOneInput(reinterpret_cast<const unsigned char*>(input.data()), input.size());
 }
 

@@ -1,4 +1,4 @@
-// The tree that the store's fuzz targets start from.
+// The initial tree for fuzz targets that modify the store.
 #pragma once
 
 #include <vector>
@@ -9,8 +9,8 @@
 
 namespace vxs::fuzz {
 
-/// "/", "/a", "/a/b", "/c" and the special nodes, with the table and the
-/// statistics they need; in the order in which they have to live.
+/// A tree containing "/", "/a", "/a/b", "/c" and the special nodes. The permission table and the
+/// statistics are declared first because they must outlive the tree.
 struct SmallTree {
   store::PermTable perms;
   store::TreeStats stats;
@@ -25,21 +25,21 @@ struct SmallTree {
                                        .value = "v",
                                        .perms = n0},
                                       1);
-      check(applied, "the small tree can be built");
+      check(applied, "building the initial tree must succeed");
     }
   }
 };
 
-/// What must hold for a tree whatever was done to it.
+/// Checks the invariants that every tree must satisfy.
 inline void check_tree(const store::Tree& tree) {
   std::size_t nodes = 0;
   tree.walk([&](std::string_view path, const store::Node& node) {
     ++nodes;
-    check(static_cast<bool>(node.perms()), "every node has permissions");
-    check(tree.find(path) == &node, "every node is found at its path");
+    check(static_cast<bool>(node.perms()), "every node must have permissions");
+    check(tree.find(path) == &node, "every node must be reachable by its path");
     return true;
   });
-  check(nodes == tree.node_count(), "the count of nodes is right");
+  check(nodes == tree.node_count(), "node_count() must match the number of nodes");
 }
 
 }  // namespace vxs::fuzz

@@ -11,12 +11,12 @@
 namespace vxs::protocol {
 namespace {
 
-TEST(Arguments, B0_7_OneArgumentIsOneNulAtTheEnd) {
+TEST(Arguments, B0_7_OneArgumentAcceptsSingleTerminatedString) {
   EXPECT_EQ(one_argument(bytes("/x\0")), "/x");
   EXPECT_EQ(one_argument(bytes("\0")), "");
 }
 
-TEST(Arguments, B0_7_OneArgumentRefusesEmptyMissingAndSecondNul) {
+TEST(Arguments, B0_7_OneArgumentRejectsMissingOrExtraNul) {
   for (const std::string_view bad :
        {bytes(""), bytes("/x"), bytes("/x\0\0"), bytes("\0\0"), bytes("/x\0y"), bytes("/x\0y\0")}) {
     const auto result = one_argument(bad);
@@ -25,7 +25,7 @@ TEST(Arguments, B0_7_OneArgumentRefusesEmptyMissingAndSecondNul) {
   }
 }
 
-TEST(Arguments, B2_WriteCutsAtTheFirstNulAndKeepsTheValueRaw) {
+TEST(Arguments, B2_WriteSplitsAtFirstNulAndPreservesValue) {
   const auto cut = split_first(bytes("/x\0a\0b\0\0"));
   ASSERT_TRUE(cut.has_value());
   EXPECT_EQ(cut->first, "/x");
@@ -35,7 +35,7 @@ TEST(Arguments, B2_WriteCutsAtTheFirstNulAndKeepsTheValueRaw) {
   EXPECT_EQ(split_first("").error(), Error::kInval);
 }
 
-TEST(Arguments, B8_1_StringsAreCountedByTheirNuls) {
+TEST(Arguments, B8_1_CountsNulTerminatedStrings) {
   EXPECT_EQ(count_strings(""), 0U);
   EXPECT_EQ(count_strings("abc"), 0U);
   EXPECT_EQ(count_strings(bytes("/x\0")), 1U);
@@ -63,7 +63,7 @@ TEST(Arguments, B6_DirectoryPartNeedsExactlyTwoStrings) {
   EXPECT_EQ(good.at[1], "42");
 }
 
-TEST(Arguments, B9_WatchHasTwoOrThreeStringsAndFourAreSeen) {
+TEST(Arguments, B9_WatchSplitsUpToThreeStringsAndCountsExtras) {
   EXPECT_EQ(split_strings<3>(bytes("/x\0tok\0")).count, 2U);
   const auto three =
       split_strings<3>(bytes("/x\0tok\0"
@@ -76,18 +76,18 @@ TEST(Arguments, B9_WatchHasTwoOrThreeStringsAndFourAreSeen) {
             4U);
 }
 
-TEST(Arguments, B9_TokenMayBeEmptyOrAnyBytes) {
+TEST(Arguments, B9_TokenMayBeEmptyOrBinary) {
   EXPECT_EQ(split_strings<3>(bytes("/x\0\0")).at[1], "");
   EXPECT_EQ(split_strings<3>(bytes("/x\0\xff\x01\n\0")).at[1], "\xff\x01\n");
 }
 
-TEST(Arguments, B0_7_BytesBehindTheLastNulAreNoString) {
+TEST(Arguments, B0_7_IgnoresBytesAfterLastNul) {
   const auto strings = split_strings<3>(bytes("/x\0tok\0rest"));
   EXPECT_EQ(strings.count, 2U);
   EXPECT_EQ(strings.at[2], "");
 }
 
-TEST(Arguments, L17_IntroduceSeesMoreStringsThanItNeeds) {
+TEST(Arguments, L17_IntroduceCountsExtraStrings) {
   const auto strings =
       split_strings<3>(bytes("5\0"
                              "17\0"
@@ -108,22 +108,22 @@ TEST(Arguments, B14_DomIdIsDecimalUpTo65535) {
   }
 }
 
-TEST(Arguments, B14_DomIdRefusesAnEmbeddedNul) {
+TEST(Arguments, B14_DomIdRejectsEmbeddedNul) {
   EXPECT_FALSE(parse_domid(bytes("1\0"), EmptyDomId::kReject).has_value());
 }
 
-TEST(Arguments, B18_EmptyDomIdIsZeroOnlyWhereAskedFor) {
+TEST(Arguments, B18_EmptyDomIdIsZeroOnlyIfRequested) {
   EXPECT_EQ(parse_domid("", EmptyDomId::kIsZero), 0);
   EXPECT_EQ(parse_domid("", EmptyDomId::kReject).error(), Error::kInval);
 }
 
-TEST(Arguments, B18_LeadingZerosAreDropped) {
+TEST(Arguments, B18_IgnoresLeadingZeros) {
   EXPECT_EQ(parse_domid("007", EmptyDomId::kIsZero), 7);
   EXPECT_EQ(parse_domid(std::string(4000, '0') + "65535", EmptyDomId::kReject), 65535);
   EXPECT_FALSE(parse_domid("0000065536", EmptyDomId::kReject).has_value());
 }
 
-TEST(Arguments, L18_DecimalKeepsToItsMaximum) {
+TEST(Arguments, L18_DecimalEnforcesMaximum) {
   constexpr auto kTop = std::numeric_limits<std::uint64_t>::max();
   EXPECT_EQ(parse_decimal("18446744073709551615", kTop), kTop);
   EXPECT_FALSE(parse_decimal("18446744073709551616", kTop).has_value());
@@ -134,7 +134,7 @@ TEST(Arguments, L18_DecimalKeepsToItsMaximum) {
   EXPECT_FALSE(parse_decimal("1", 0).has_value());
 }
 
-TEST(Arguments, B6_OffsetIsReadLeniently) {
+TEST(Arguments, B6_ParsesOffsetLeniently) {
   EXPECT_EQ(parse_part_offset("0"), 0U);
   EXPECT_EQ(parse_part_offset("4096"), 4096U);
   EXPECT_EQ(parse_part_offset(" \t+12junk"), 12U);
@@ -144,13 +144,13 @@ TEST(Arguments, B6_OffsetIsReadLeniently) {
   EXPECT_EQ(parse_part_offset("0x10"), 0U);
 }
 
-TEST(Arguments, B6_NegativeOrHugeOffsetIsBehindTheEnd) {
+TEST(Arguments, B6_NegativeOrHugeOffsetIsPastEnd) {
   EXPECT_EQ(parse_part_offset("-1"), std::numeric_limits<std::uint64_t>::max());
   EXPECT_GE(parse_part_offset("99999999999999999999999999"),
             std::uint64_t{std::numeric_limits<std::int64_t>::max()});
 }
 
-TEST(Arguments, B6_LenientNumbersEndAtTheLimitsOfTheirType) {
+TEST(Arguments, B6_LenientParsingSaturates) {
   constexpr auto kTop = std::numeric_limits<std::int64_t>::max();
   constexpr auto kBottom = std::numeric_limits<std::int64_t>::min();
   EXPECT_EQ(parse_lenient("9223372036854775807"), kTop);

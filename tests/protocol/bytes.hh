@@ -1,11 +1,11 @@
-// Literals with NULs in them, for the tests of this folder.
+// A helper for string literals that contain NUL bytes.
 #pragma once
 
 #include <string_view>
 
 namespace vxs::protocol {
 
-/// The whole literal without the compiler's own final NUL: bytes("a\0") has two.
+/// Returns the literal without its implicit terminator. For example, bytes("a\0") has length 2.
 template <std::size_t N>
 constexpr std::string_view bytes(const char (&literal)[N]) {
   return {literal, N - 1};

@@ -15,14 +15,14 @@ void expect_invalid(std::string_view payload) {
   EXPECT_EQ(result.error(), Error::kInval);
 }
 
-TEST(ControlArguments, H1_CommandAloneHasNoArguments) {
+TEST(ControlArguments, H1_ParsesCommandWithoutArguments) {
   const auto control = ControlArguments::parse(bytes("help\0"));
   ASSERT_TRUE(control.has_value());
   EXPECT_EQ(control->command(), "help");
   EXPECT_TRUE(control->arguments().empty());
 }
 
-TEST(ControlArguments, H1_ArgumentsComeInOrderAndMayBeEmpty) {
+TEST(ControlArguments, H1_PreservesOrderAndEmptyArguments) {
   const auto control = ControlArguments::parse(bytes("quota\0set\0\0nodes\0"));
   ASSERT_TRUE(control.has_value());
   EXPECT_EQ(control->command(), "quota");
@@ -42,11 +42,11 @@ TEST(ControlArguments, H1_EmptyCommandIsEinval) {
   expect_invalid(bytes("\0help\0"));
 }
 
-TEST(ControlArguments, H1_BytesAfterTheLastNulAreNoArgument) {
+TEST(ControlArguments, H1_IgnoresBytesAfterLastNul) {
   EXPECT_TRUE(ControlArguments::parse(bytes("help\0junk"))->arguments().empty());
 }
 
-TEST(ControlArguments, H1_SixteenArgumentsPassAndSeventeenDoNot) {
+TEST(ControlArguments, H1_AcceptsAtMostSixteenArguments) {
   std::string payload("print\0", 6);
   for (std::size_t i = 0; i < kMaxControlArguments; ++i) payload.append(bytes("a\0"));
   EXPECT_EQ(ControlArguments::parse(payload)->arguments().size(), kMaxControlArguments);

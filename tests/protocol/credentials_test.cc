@@ -11,7 +11,7 @@
 namespace vxs::protocol {
 namespace {
 
-// Each value has its credentials between backticks. They consist of 'Z' and punctuation.
+// In each value, backticks delimit the credentials, which consist of 'Z' and punctuation.
 const std::vector<std::string> kValuesWithCredentials{
     R"(aio:rbd:vms/db1:id=libvirt:key=`ZZ/Z+ZZ==`:auth_supported=cephx\;none:mon_host=h\:6789)",
     R"(rbd:vms/db1@snap:key=`ZZ\:Z\;Z`:id=a)",
@@ -68,7 +68,7 @@ std::pair<std::string, std::string> plain_and_masked(const std::string& marked) 
   return {plain, masked};
 }
 
-TEST(Credentials, AreMaskedAndTheRestIsKept) {
+TEST(Credentials, MasksOnlyCredentials) {
   for (const std::string& marked : kValuesWithCredentials) {
     const auto [plain, masked] = plain_and_masked(marked);
     EXPECT_EQ(mask_credentials(plain), masked);
@@ -88,7 +88,7 @@ TEST(Credentials, PasswordsMayContainAnyPunctuation) {
   }
 }
 
-TEST(Credentials, AreMaskedInEscapedTextTruncatedAtAnyByte) {
+TEST(Credentials, MasksEscapedTextTruncatedAtAnyByte) {
   for (const std::string& marked : kValuesWithCredentials) {
     const std::string plain = plain_and_masked(marked).first;
     for (std::size_t size = 1; size <= plain.size(); ++size) {

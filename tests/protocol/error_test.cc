@@ -15,7 +15,7 @@ constexpr Error kAll[] = {Error::kInval,    Error::kAcces,  Error::kExist, Error
                           Error::kNotempty, Error::kNosys,  Error::kRofs,  Error::kBusy,
                           Error::kAgain,    Error::kIsconn, Error::k2big,  Error::kPerm};
 
-TEST(Error, B0_4_NamesAreThoseOfXsWireAndNoOther) {
+TEST(Error, B0_4_NamesMatchXsWireHeader) {
   const std::set<std::string_view> expected{
       "EINVAL", "EACCES",    "EEXIST", "EISDIR", "ENOENT", "ENOMEM", "ENOSPC",  "EIO",
       "EAGAIN", "ENOTEMPTY", "ENOSYS", "EROFS",  "EBUSY",  "E2BIG",  "EISCONN", "EPERM"};
@@ -24,7 +24,7 @@ TEST(Error, B0_4_NamesAreThoseOfXsWireAndNoOther) {
   EXPECT_EQ(names, expected);
 }
 
-TEST(Error, B0_4_ErrnoOfTheSameNameIsKept) {
+TEST(Error, B0_4_MapsErrnoToErrorWithSameName) {
   const std::pair<int, Error> rows[] = {
       {EINVAL, Error::kInval},       {EACCES, Error::kAcces}, {EEXIST, Error::kExist},
       {EISDIR, Error::kIsdir},       {ENOENT, Error::kNoent}, {ENOMEM, Error::kNomem},

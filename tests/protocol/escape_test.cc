@@ -7,7 +7,7 @@
 namespace vxs::protocol {
 namespace {
 
-TEST(Escape, PrintableAsciiStays) {
+TEST(Escape, PrintableAsciiIsUnchanged) {
   std::string printable;
   for (char c = ' '; c <= '~'; ++c) {
     if (c != '\\') printable += c;
@@ -16,17 +16,17 @@ TEST(Escape, PrintableAsciiStays) {
   EXPECT_EQ(escaped(printable), printable);
 }
 
-TEST(Escape, NamedEscapesAndBackslash) {
+TEST(Escape, UsesNamedEscapesAndDoublesBackslash) {
   EXPECT_EQ(escaped(bytes("a\nb\tc\rd\0e\\f")), R"(a\nb\tc\rd\0e\\f)");
 }
 
-TEST(Escape, TerminalAndBidiBytesDoNotSurvive) {
+TEST(Escape, EscapesTerminalAndBidiControlBytes) {
   EXPECT_EQ(escaped("\x1b[31m"), R"(\x1b[31m)");
   EXPECT_EQ(escaped("\xe2\x80\xae"), R"(\xe2\x80\xae)");  // right-to-left override
   EXPECT_EQ(escaped("\x7f\x80\x9b\xff"), R"(\x7f\x80\x9b\xff)");
 }
 
-TEST(Escape, EveryByteComesOutPrintableAndComesBack) {
+TEST(Escape, EveryByteRoundTripsAsPrintableText) {
   for (int c = 0; c < 256; ++c) {
     const std::string one(1, static_cast<char>(c));
     const std::string shown = escaped(one);
@@ -36,7 +36,7 @@ TEST(Escape, EveryByteComesOutPrintableAndComesBack) {
   }
 }
 
-TEST(Escape, DigitsBehindAnEscapeAreNotPartOfIt) {
+TEST(Escape, DigitsAfterEscapeAreLiteral) {
   const std::string_view nul_and_digits = bytes(
       "\0"
       "12\x01"
@@ -45,14 +45,14 @@ TEST(Escape, DigitsBehindAnEscapeAreNotPartOfIt) {
   EXPECT_EQ(unescape(R"(\012\x0123)"), nul_and_digits);
 }
 
-TEST(Escape, AppendsBehindWhatIsThere) {
+TEST(Escape, AppendsToExistingString) {
   std::string out = "x=";
   append_escaped(out, "a\n");
   append_escaped(out, "b");
   EXPECT_EQ(out, R"(x=a\nb)");
 }
 
-TEST(Escape, UnescapeRefusesWhatEscapeNeverWrites) {
+TEST(Escape, UnescapeRejectsMalformedInput) {
   for (const std::string_view bad :
        {bytes(R"(\)"), bytes(R"(a\q)"), bytes(R"(\x)"), bytes(R"(\x1)"), bytes(R"(\xg0)"),
         bytes(R"(\x0g)"), bytes("a\nb"), bytes("\x1b"), bytes("\0"), bytes("\xff")}) {
@@ -60,7 +60,7 @@ TEST(Escape, UnescapeRefusesWhatEscapeNeverWrites) {
   }
 }
 
-TEST(Escape, UnescapeTakesUpperCaseDigitsToo) { EXPECT_EQ(unescape(R"(\xFf)"), "\xff"); }
+TEST(Escape, UnescapeAcceptsUpperCaseHexDigits) { EXPECT_EQ(unescape(R"(\xFf)"), "\xff"); }
 
 }  // namespace
 }  // namespace vxs::protocol

@@ -16,7 +16,7 @@ std::vector<std::string_view> components(std::string_view path) {
 
 using Names = std::vector<std::string_view>;
 
-TEST(PathComponents, GiveEachNameOnceInOrder) {
+TEST(PathComponents, YieldsComponentsInOrder) {
   EXPECT_EQ(components("/"), Names{});
   EXPECT_EQ(components("/a"), Names{"a"});
   EXPECT_EQ(components("/a/bc/a"), (Names{"a", "bc", "a"}));
@@ -24,29 +24,29 @@ TEST(PathComponents, GiveEachNameOnceInOrder) {
   EXPECT_EQ(components("@releaseDomain/5"), (Names{"@releaseDomain", "5"}));
 }
 
-TEST(PathComponents, ViewsPointIntoThePath) {
+TEST(PathComponents, ViewsPointIntoPath) {
   const std::string path = "/local/domain";
   EXPECT_EQ(PathComponents(path).begin()->data(), path.data() + 1);
 }
 
-TEST(PathComponents, ThousandComponentsAreThousand) {
+TEST(PathComponents, HandlesThousandComponents) {
   std::string path;
   for (int i = 0; i < 1000; ++i) path += "/x";
   EXPECT_EQ(components(path).size(), 1000U);
 }
 
-TEST(Parent, OfEveryKindOfPath) {
+TEST(Parent, RemovesLastComponent) {
   EXPECT_EQ(parent_path("/a/b"), "/a");
   EXPECT_EQ(parent_path("/a"), "/");
   EXPECT_EQ(parent_path("/"), "");
 }
 
-TEST(Parent, D19_OfASpecialNodeIsTheRoot) {
+TEST(Parent, D19_SpecialNodeHasRootAsParent) {
   EXPECT_EQ(parent_path("@releaseDomain"), "/");
   EXPECT_EQ(parent_path("@releaseDomain/5"), "@releaseDomain");
 }
 
-TEST(BaseName, IsTheLastComponent) {
+TEST(BaseName, ReturnsLastComponent) {
   EXPECT_EQ(base_name("/a/b"), "b");
   EXPECT_EQ(base_name("/a"), "a");
   EXPECT_EQ(base_name("/"), "");

@@ -7,7 +7,7 @@
 namespace vxs::protocol {
 namespace {
 
-TEST(PathGlob, OnlyAbsolutePathsWithStarsAreOnes) {
+TEST(PathGlob, AcceptsOnlyAbsolutePathsWithOptionalWildcards) {
   for (const char* good :
        {"/", "/a", "/a/*", "/*", "/**", "/a/**/b", "/vm/*/rtc/time-*", "/a@b_C-9"})
     EXPECT_TRUE(is_path_glob(good)) << good;
@@ -18,7 +18,7 @@ TEST(PathGlob, OnlyAbsolutePathsWithStarsAreOnes) {
   EXPECT_FALSE(is_path_glob("/" + std::string(3072, 'a')));
 }
 
-TEST(PathGlob, AStarStaysWithinItsName) {
+TEST(PathGlob, SingleStarMatchesWithinOneComponent) {
   EXPECT_TRUE(path_glob_matches("/vm/*/secret", "/vm/1/secret"));
   EXPECT_FALSE(path_glob_matches("/vm/*/secret", "/vm/secret"));
   EXPECT_FALSE(path_glob_matches("/vm/*/secret", "/vm/1/2/secret"));
@@ -31,7 +31,7 @@ TEST(PathGlob, AStarStaysWithinItsName) {
   EXPECT_FALSE(path_glob_matches("/ab", "/a"));
 }
 
-TEST(PathGlob, TwoStarsStandForAnyNumberOfNames) {
+TEST(PathGlob, DoubleStarMatchesAnyNumberOfComponents) {
   EXPECT_TRUE(path_glob_matches("/a/**", "/a"));
   EXPECT_TRUE(path_glob_matches("/a/**", "/a/b/c"));
   EXPECT_FALSE(path_glob_matches("/a/**", "/ab"));
@@ -46,7 +46,7 @@ TEST(PathGlob, TwoStarsStandForAnyNumberOfNames) {
   EXPECT_FALSE(path_glob_matches("/**", "@releaseDomain"));
 }
 
-TEST(PathGlob, AWorstCaseEndsSoon) {
+TEST(PathGlob, PathologicalPatternCompletesQuickly) {
   std::string glob;
   for (int i = 0; i < 500; ++i) glob += "/**/a";
   std::string path;

@@ -19,7 +19,7 @@ std::string canonical(std::string_view raw, const PathContext& context = kGuest5
   return path ? std::string(*path) : std::string(error_name(path.error()));
 }
 
-TEST(Path, C1_ExactlySixtySixBytesAreAllowed) {
+TEST(Path, C1_AllowsExactlySixtySixCharacters) {
   const std::string_view allowed =
       "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-/_@";
   for (int c = 0; c < 256; ++c) {
@@ -30,7 +30,7 @@ TEST(Path, C1_ExactlySixtySixBytesAreAllowed) {
   EXPECT_EQ(allowed.size(), 66U);
 }
 
-TEST(Path, C1_ForbiddenByteIsSeenAnywhere) {
+TEST(Path, C1_RejectsInvalidCharacterAtAnyPosition) {
   for (const std::string_view bad : {"/a+", "+/a", "/.a", "/a:b", "/a b", "/~a", "a.b", "/a\n"}) {
     EXPECT_EQ(canonical(bad), "EINVAL") << bad;
   }
@@ -38,24 +38,24 @@ TEST(Path, C1_ForbiddenByteIsSeenAnywhere) {
   EXPECT_EQ(canonical(bytes("\0")), "EINVAL");
 }
 
-TEST(Path, C1_AtSignMayStandInAName) {
+TEST(Path, C1_AllowsAtSignInComponent) {
   EXPECT_EQ(canonical("/a@b"), "/a@b");
   EXPECT_EQ(canonical("/@a"), "/@a");
   EXPECT_EQ(canonical("a/@b"), "/local/domain/5/a/@b");
 }
 
-TEST(Path, C2_EmptyAndEmptyComponentsAreRefused) {
+TEST(Path, C2_RejectsEmptyPathAndEmptyComponents) {
   for (const std::string_view bad : {"", "//", "//a", "/a//b", "/a//", "a//b", "///"}) {
     EXPECT_EQ(canonical(bad), "EINVAL") << bad;
   }
 }
 
-TEST(Path, C2_TrailingSlashIsRefusedButForTheRoot) {
+TEST(Path, C2_RejectsTrailingSlashExceptForRoot) {
   EXPECT_EQ(canonical("/"), "/");
   for (const std::string_view bad : {"/a/", "a/", "/a/b/"}) EXPECT_EQ(canonical(bad), "EINVAL");
 }
 
-TEST(Path, C2_LocalDomainWithSlashIsRefused) {
+TEST(Path, C2_RejectsLocalDomainWithTrailingSlash) {
   EXPECT_EQ(canonical("/local/domain/"), "EINVAL");
   EXPECT_EQ(canonical("/local/domain/", kDom0), "EINVAL");
   EXPECT_EQ(canonical("/local/domain/5/"), "EINVAL");
@@ -63,33 +63,33 @@ TEST(Path, C2_LocalDomainWithSlashIsRefused) {
   EXPECT_EQ(canonical("/local/domain/5"), "/local/domain/5");
 }
 
-TEST(Path, C3_SpecialNamesOnlyWhereAllowed) {
+TEST(Path, C3_AcceptsSpecialNamesOnlyIfAllowed) {
   EXPECT_EQ(canonical("@releaseDomain", kDom0), "EINVAL");
   EXPECT_EQ(canonical("@releaseDomain", kDom0Watch), "@releaseDomain");
   EXPECT_EQ(canonical("@anything", kDom0Watch), "@anything");
 }
 
-TEST(Path, C3_SpecialNamesObeyTheSameGrammar) {
+TEST(Path, C3_SpecialNamesFollowPathSyntax) {
   EXPECT_EQ(canonical("@releaseDomain/5", kDom0Watch), "@releaseDomain/5");  // D18
   for (const std::string_view bad : {"@a/", "@a//b", "@a b", "@a."}) {
     EXPECT_EQ(canonical(bad, kDom0Watch), "EINVAL") << bad;
   }
 }
 
-TEST(Path, C4_RelativePathsStartAtTheDomainsHome) {
+TEST(Path, C4_ResolvesRelativePathsAgainstDomainPath) {
   EXPECT_EQ(canonical("device"), "/local/domain/5/device");
   EXPECT_EQ(canonical("control/shutdown", kDom0), "/local/domain/0/control/shutdown");
   EXPECT_EQ(canonical("a", {.base_domid = 65535}), "/local/domain/65535/a");
 }
 
-TEST(Path, C4_AbsolutePathsComeBackAsTheVeryBytesGiven) {
+TEST(Path, C4_ReturnsAbsolutePathsWithoutCopying) {
   const std::string raw = "/local/domain/5/device";
   std::string scratch = "untouched";
   EXPECT_EQ(canonicalize_path(raw, kGuest5, scratch)->data(), raw.data());
   EXPECT_EQ(scratch, "untouched");
 }
 
-TEST(Path, C4_ScratchMayBeUsedAgain) {
+TEST(Path, C4_ScratchBufferIsReusable) {
   std::string scratch;
   EXPECT_EQ(canonicalize_path("a", kGuest5, scratch), "/local/domain/5/a");
   EXPECT_EQ(canonicalize_path("bb", kGuest5, scratch), "/local/domain/5/bb");
@@ -99,7 +99,7 @@ std::string path_of_length(std::string prefix, std::size_t length) {
   return prefix.append(length - prefix.size(), 'x');
 }
 
-TEST(Path, C5_GuestMayHave2048BytesAnd2049AreRefused) {
+TEST(Path, C5_GuestLimitIs2048Bytes) {
   EXPECT_EQ(canonical(path_of_length("/a", 2048)).size(), 2048U);
   EXPECT_EQ(canonical(path_of_length("/a", 2049)), "EINVAL");
 }
@@ -114,7 +114,7 @@ TEST(Path, C5_DomainPrefixIsNotCounted) {
   EXPECT_EQ(canonical(path_of_length("a", 2049)), "EINVAL");
 }
 
-TEST(Path, C5_OnlyOneToFiveDigitsMakeADomainPrefix) {
+TEST(Path, C5_DomainPrefixRequiresOneToFiveDigits) {
   EXPECT_EQ(guest_path_length("/local/domain/12345/a"), 1U);
   EXPECT_EQ(guest_path_length("/local/domain/99999/a/b"), 3U);
   for (const std::string_view whole :
@@ -124,7 +124,7 @@ TEST(Path, C5_OnlyOneToFiveDigitsMakeADomainPrefix) {
   }
 }
 
-TEST(Path, C5_PrivilegedMayHave3072BytesInAll) {
+TEST(Path, C5_PrivilegedLimitIs3072BytesIncludingPrefix) {
   EXPECT_EQ(canonical(path_of_length("/a", 3072), kDom0).size(), 3072U);
   EXPECT_EQ(canonical(path_of_length("/a", 3073), kDom0), "EINVAL");
   EXPECT_EQ(canonical(path_of_length("/local/domain/5/", 3073), kDom0), "EINVAL");
@@ -132,12 +132,12 @@ TEST(Path, C5_PrivilegedMayHave3072BytesInAll) {
   EXPECT_EQ(canonical(path_of_length("a", 3072 - 15), kDom0), "EINVAL");
 }
 
-TEST(Path, C5_LimitAppliesToSpecialNamesToo) {
+TEST(Path, C5_LimitAppliesToSpecialNames) {
   EXPECT_EQ(canonical(path_of_length("@a", 3072), kDom0Watch).size(), 3072U);
   EXPECT_EQ(canonical(path_of_length("@a", 3073), kDom0Watch), "EINVAL");
 }
 
-TEST(Path, C5_ConfiguredGuestLimitIsTheOneThatCounts) {
+TEST(Path, C5_EnforcesConfiguredGuestLimit) {
   const PathContext context{.base_domid = 5, .guest_limit = 10};
   EXPECT_EQ(canonical("/aaaaaaaaa", context), "/aaaaaaaaa");
   EXPECT_EQ(canonical("/aaaaaaaaaa", context), "EINVAL");
@@ -145,20 +145,20 @@ TEST(Path, C5_ConfiguredGuestLimitIsTheOneThatCounts) {
   EXPECT_EQ(canonical("aaaaaaaaaaa", context), "EINVAL");
 }
 
-TEST(Path, J8_LengthIsLookedAtBeforeARelativePathIsCopied) {
+TEST(Path, J8_ChecksLengthBeforeCopyingRelativePath) {
   std::string scratch = "untouched";
   EXPECT_FALSE(canonicalize_path(std::string(100'000, 'x'), kDom0, scratch).has_value());
   EXPECT_EQ(scratch, "untouched");
 }
 
-TEST(Path, J23_LocalDomainSlashHasAnErrorOfItsOwn) {
+TEST(Path, J23_LocalDomainWithTrailingSlashReturnsEinval) {
   std::string scratch;
   const auto path = canonicalize_path("/local/domain/", kDom0, scratch);
   ASSERT_FALSE(path.has_value());
   EXPECT_EQ(path.error(), Error::kInval);
 }
 
-TEST(Path, B18_DomainPathIsPlainDecimal) {
+TEST(Path, B18_DomainPathUsesUnpaddedDecimal) {
   std::string out;
   append_domain_path(0, out);
   append_domain_path(65535, out);

@@ -17,7 +17,7 @@ void expect_no_permissions(std::string_view text) {
   EXPECT_EQ(result.error(), Error::kInval);
 }
 
-TEST(Permissions, B7_LettersAreNRWBAndInverse) {
+TEST(Permissions, B7_AccessLettersRoundTrip) {
   EXPECT_EQ(access_letter(Access::kNone), 'n');
   EXPECT_EQ(access_letter(Access::kRead), 'r');
   EXPECT_EQ(access_letter(Access::kWrite), 'w');
@@ -40,20 +40,20 @@ TEST(Permissions, B7_WireFormIsLetterDomIdNul) {
   EXPECT_EQ(out, bytes("beforen0\0b65535\0"));
 }
 
-TEST(Permissions, B7_StaleEntriesArePrintedLikeTheOthers) {
+TEST(Permissions, B7_StaleEntriesArePrintedNormally) {
   std::string out;
   append_perm_entries(
       Entries{{.domid = 7, .access = Access::kRead, .incarnation = kIncarnationStale}}, out);
   EXPECT_EQ(out, bytes("r7\0"));
 }
 
-TEST(Permissions, B8_1_BytesAfterTheLastNulAreIgnored) {
+TEST(Permissions, B8_1_IgnoresBytesAfterLastNul) {
   EXPECT_EQ(parse_perm_entries(bytes("n0\0r5\0!!")),
             (Entries{{.domid = 0, .access = Access::kNone, .incarnation = 0},
                      {.domid = 5, .access = Access::kRead, .incarnation = 0}}));
 }
 
-TEST(Permissions, B8_1_NoEntryIsAnError) {
+TEST(Permissions, B8_1_RejectsEmptyList) {
   expect_no_permissions("");
   expect_no_permissions("n0");
 }
@@ -67,7 +67,7 @@ TEST(Permissions, B8_3_NumbersAreDecimalOrHexadecimal) {
   for (std::size_t i = 0; i < entries->size(); ++i) EXPECT_EQ((*entries)[i].domid, expected[i]);
 }
 
-TEST(Permissions, B8_3_IncompleteAndForeignNumbersAreRefused) {
+TEST(Permissions, B8_3_RejectsMalformedEntries) {
   for (const std::string_view bad :
        {bytes("\0"), bytes("n\0"), bytes("n0x\0"), bytes("n0xg\0"), bytes("n0x10g\0"),
         bytes("n5x\0"), bytes("n 5\0"), bytes("n5 \0"), bytes("n+5\0"), bytes("x5\0"),
@@ -77,7 +77,7 @@ TEST(Permissions, B8_3_IncompleteAndForeignNumbersAreRefused) {
   }
 }
 
-TEST(Permissions, B8_3_NegativeAndTooLargeNumbersAreRefused) {
+TEST(Permissions, B8_3_RejectsOutOfRangeNumbers) {
   for (const std::string_view bad :
        {bytes("n-1\0"), bytes("n-0\0"), bytes("n65536\0"), bytes("n0x10000\0"),
         bytes("n4294967296\0"), bytes("n18446744073709551616\0"),
@@ -86,18 +86,18 @@ TEST(Permissions, B8_3_NegativeAndTooLargeNumbersAreRefused) {
   }
 }
 
-TEST(Permissions, B8_3_NumbersThatCWouldReadAsOctalAreRefused) {
+TEST(Permissions, B8_3_RejectsOctalNumbers) {
   for (const std::string_view bad : {bytes("n010\0"), bytes("n00\0"), bytes("n007\0")}) {
     expect_no_permissions(bad);
   }
 }
 
-TEST(Permissions, B8_3_OneBadEntrySpoilsTheList) {
+TEST(Permissions, B8_3_RejectsListWithOneInvalidEntry) {
   expect_no_permissions(bytes("n0\0r5\0x6\0"));
   expect_no_permissions(bytes("n0\0\0r5\0"));
 }
 
-TEST(Permissions, B8_DuplicatesStayInOrder) {
+TEST(Permissions, B8_PreservesDuplicatesInOrder) {
   const auto entries = parse_perm_entries(bytes("n5\0r5\0b5\0"));
   ASSERT_TRUE(entries.has_value());
   EXPECT_EQ(*entries, (Entries{{.domid = 5, .access = Access::kNone, .incarnation = 0},
@@ -105,7 +105,7 @@ TEST(Permissions, B8_DuplicatesStayInOrder) {
                                {.domid = 5, .access = Access::kBoth, .incarnation = 0}}));
 }
 
-TEST(Permissions, B8_DomIdAnyGrantsButNeverOwns) {
+TEST(Permissions, B8_DomIdAnyIsAllowedExceptAsOwner) {
   const auto entries = parse_perm_entries(bytes("n0\0r32757\0"));
   ASSERT_TRUE(entries.has_value());
   EXPECT_EQ(entries->back().domid, kDomIdAny);
@@ -113,7 +113,7 @@ TEST(Permissions, B8_DomIdAnyGrantsButNeverOwns) {
   expect_no_permissions(bytes("b0x7ff5\0r0\0"));
 }
 
-TEST(Permissions, B8_APayloadFullOfEntriesParses) {
+TEST(Permissions, B8_ParsesMaximumNumberOfEntries) {
   std::string text;
   for (int i = 0; i < 1365; ++i) text.append(bytes("n1\0"));
   EXPECT_EQ(parse_perm_entries(text)->size(), 1365U);

@@ -1,5 +1,5 @@
-// The rules of C1 to C5 once more, in the plainest words, to judge the fast
-// ones of protocol/path.cc by.
+// A simple reference implementation of the path rules (conformance C1 to C5), used to verify the
+// optimised implementation in protocol/path.cc.
 #pragma once
 
 #include <string>
@@ -9,7 +9,7 @@
 
 namespace vxs::protocol {
 
-/// The length of a leading "/local/domain/<1 to 5 digits>/", or 0.
+/// Returns the length of a leading "/local/domain/<1 to 5 digits>/", or 0 if there is none.
 inline std::size_t plain_domain_prefix(std::string_view path) {
   const std::string_view base = "/local/domain/";
   if (path.substr(0, base.size()) != base) return 0;
@@ -20,6 +20,7 @@ inline std::size_t plain_domain_prefix(std::string_view path) {
   return is_number && !domid.empty() && domid.size() <= 5 ? slash + 1 : 0;
 }
 
+/// Returns true if canonicalize_path() should accept `raw`.
 inline bool is_valid_plainly(std::string_view raw, const PathContext& context) {
   if (raw.empty()) return false;
   if (raw.front() == '@' && !context.allow_special) return false;

@@ -27,7 +27,7 @@ rc::Gen<std::string> any_bytes(int max) {
   });
 }
 
-/// Text that is often a valid path, and often nearly one.
+/// Generates strings that are often valid or nearly valid paths.
 rc::Gen<std::string> pathlike() {
   const auto piece = rc::gen::weightedOneOf<std::string>(
       {{40,
@@ -53,8 +53,8 @@ rc::Gen<PathContext> any_context() {
                       });
 }
 
-/// Decodes a stream that arrives in pieces of the sizes given, as a connection
-/// does: append, take whole frames, keep the rest.
+/// Decodes a stream that arrives in fragments of the given sizes. Like a connection, it appends
+/// each fragment to a buffer, consumes the complete frames and retains the remainder.
 std::vector<OwnedFrame> decode_in_pieces(std::string_view stream, std::vector<std::size_t> sizes) {
   std::vector<OwnedFrame> frames;
   std::string buffered;
@@ -72,7 +72,7 @@ std::vector<OwnedFrame> decode_in_pieces(std::string_view stream, std::vector<st
   return frames;
 }
 
-RC_GTEST_PROP(WireProperty, A5_DecodeOfEncodeIsTheSame, ()) {
+RC_GTEST_PROP(WireProperty, A5_FrameRoundTrips, ()) {
   const auto type = *rc::gen::inRange<std::uint32_t>(0, kMessageTypeEnd);
   const auto req_id = *rc::gen::arbitrary<std::uint32_t>();
   const auto tx_id = *rc::gen::arbitrary<std::uint32_t>();
@@ -89,7 +89,7 @@ RC_GTEST_PROP(WireProperty, A5_DecodeOfEncodeIsTheSame, ()) {
   RC_ASSERT(frame.consumed == out.size());
 }
 
-RC_GTEST_PROP(WireProperty, A10_FragmentsDecodeAsTheWhole, ()) {
+RC_GTEST_PROP(WireProperty, A10_FragmentationDoesNotAffectDecoding, ()) {
   std::string stream;
   std::vector<OwnedFrame> sent;
   const auto payloads = *rc::gen::container<std::vector<std::string>>(any_bytes(40));
@@ -108,14 +108,14 @@ RC_GTEST_PROP(WireProperty, A10_FragmentsDecodeAsTheWhole, ()) {
   RC_ASSERT(decode_in_pieces(stream, {}) == sent);
 }
 
-RC_GTEST_PROP(EscapeProperty, UnescapeOfEscapeIsTheSame, ()) {
+RC_GTEST_PROP(EscapeProperty, EscapingRoundTrips, ()) {
   const std::string raw = *any_bytes(200);
   const std::string shown = escaped(raw);
   for (const char c : shown) RC_ASSERT(c >= ' ' && c <= '~');
   RC_ASSERT(unescape(shown) == raw);
 }
 
-RC_GTEST_PROP(PathProperty, C4_CanonicalPathsAreFixedPoints, ()) {
+RC_GTEST_PROP(PathProperty, C4_CanonicalisationIsIdempotent, ()) {
   const std::string raw = *pathlike();
   const PathContext context = *any_context();
   std::string scratch;
@@ -129,7 +129,7 @@ RC_GTEST_PROP(PathProperty, C4_CanonicalPathsAreFixedPoints, ()) {
   RC_ASSERT(canonicalize_path(first, context, scratch).value() == first);
 }
 
-RC_GTEST_PROP(PathProperty, C2_ComponentsJoinedAreThePathAndParentsEndAtTheRoot, ()) {
+RC_GTEST_PROP(PathProperty, C2_ComponentsAndParentsAreConsistentWithPath, ()) {
   const std::string raw = *pathlike();
   std::string scratch;
   const auto path = canonicalize_path(raw, {.is_privileged = true, .allow_special = true}, scratch);
@@ -149,14 +149,14 @@ RC_GTEST_PROP(PathProperty, C2_ComponentsJoinedAreThePathAndParentsEndAtTheRoot,
   RC_ASSERT(steps == count);
 }
 
-RC_GTEST_PROP(PathProperty, C5_AgreesWithThePlainRules, ()) {
+RC_GTEST_PROP(PathProperty, C5_MatchesReferenceImplementation, ()) {
   const std::string raw = *pathlike();
   const PathContext context = *any_context();
   std::string scratch;
   RC_ASSERT(canonicalize_path(raw, context, scratch).has_value() == is_valid_plainly(raw, context));
 }
 
-RC_GTEST_PROP(PermissionsProperty, B8_3_ParseOfPrintIsTheSame, ()) {
+RC_GTEST_PROP(PermissionsProperty, B8_3_PermissionListRoundTrips, ()) {
   const auto numbers = *rc::gen::nonEmpty(rc::gen::arbitrary<std::vector<DomId>>());
   std::vector<PermEntry> entries;
   for (const DomId domid : numbers) {
@@ -168,7 +168,7 @@ RC_GTEST_PROP(PermissionsProperty, B8_3_ParseOfPrintIsTheSame, ()) {
   RC_ASSERT(parse_perm_entries(text) == entries);
 }
 
-RC_GTEST_PROP(ArgumentsProperty, B0_7_StringsJoinedAreThePayload, ()) {
+RC_GTEST_PROP(ArgumentsProperty, B0_7_JoinedStringsMatchPayload, ()) {
   const std::string payload =
       *rc::gen::container<std::string>(rc::gen::element('\0', 'a', '/', '\xff'));
   const auto strings = split_strings<4>(payload);
@@ -181,7 +181,7 @@ RC_GTEST_PROP(ArgumentsProperty, B0_7_StringsJoinedAreThePayload, ()) {
   RC_ASSERT(one_argument(payload).has_value() == (strings.count == 1 && payload.back() == '\0'));
 }
 
-RC_GTEST_PROP(ArgumentsProperty, B14_DecimalReadsWhatToStringWrites, ()) {
+RC_GTEST_PROP(ArgumentsProperty, B14_DecimalNumbersRoundTrip, ()) {
   const auto value = *rc::gen::arbitrary<std::uint64_t>();
   const std::string text = std::to_string(value);
   RC_ASSERT(parse_decimal(text, ~std::uint64_t{0}) == value);

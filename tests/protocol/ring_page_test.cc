@@ -13,7 +13,7 @@ namespace {
 
 class RingPageTest : public testing::Test {
  protected:
-  // Both indices of a direction, as a guest may have left them.
+  // Sets both indices of a ring to arbitrary values, as a guest can.
   void start_at(RingDirection direction, std::uint32_t cons, std::uint32_t prod) {
     const bool requests = direction == RingDirection::kRequests;
     page.store(requests ? kRingReqCons : kRingRspCons, cons);
@@ -47,9 +47,9 @@ std::string pattern(std::size_t size, unsigned seed = 1) {
   return bytes;
 }
 
-TEST_F(RingPageTest, A15_WordsLieWhereTheInterfaceSays) {
+TEST_F(RingPageTest, A15_FieldOffsetsMatchXenInterface) {
   const auto at = [this](std::size_t offset) {
-    return std::to_integer<int>(memory[offset]);  // little-endian hosts only, as Xen's are
+    return std::to_integer<int>(memory[offset]);  // assumes a little-endian host, as Xen does
   };
   page.set_features(0x0f);
   page.set_connection(1);
@@ -78,7 +78,7 @@ TEST_F(RingPageTest, A15_WordsLieWhereTheInterfaceSays) {
   EXPECT_EQ(at(2056), 2);
 }
 
-TEST_F(RingPageTest, F2_ZeroingTouchesTheFourIndicesOnly) {
+TEST_F(RingPageTest, F2_ZeroIndicesClearsOnlyIndices) {
   for (auto& byte : memory) byte = std::byte{0xa5};
   page.zero_indices();
   for (std::size_t i = 0; i < memory.size(); ++i) {
@@ -87,7 +87,7 @@ TEST_F(RingPageTest, F2_ZeroingTouchesTheFourIndicesOnly) {
   }
 }
 
-TEST_F(RingPageTest, A15_IndicesMayStartAnywhereAndWrapAt2To32) {
+TEST_F(RingPageTest, A15_IndicesMayStartAnywhereAndWrapAround) {
   for (const auto direction : {RingDirection::kRequests, RingDirection::kReplies}) {
     for (const std::uint32_t begin :
          {0U, 1U, 7U, 1023U, 1024U, 0x7fffffffU, 0xfffffc00U, 0xfffffffaU, 0xffffffffU}) {
@@ -101,7 +101,7 @@ TEST_F(RingPageTest, A15_IndicesMayStartAnywhereAndWrapAt2To32) {
   }
 }
 
-TEST_F(RingPageTest, A16_MoreThanARingBetweenTheIndicesIsRefused) {
+TEST_F(RingPageTest, A16_RejectsIndicesFurtherApartThanRingSize) {
   for (const std::uint32_t cons : {0U, 5U, 0xffffff00U}) {
     start_at(RingDirection::kRequests, cons, cons + 1024);
     EXPECT_EQ(RingReader::look(page, RingDirection::kRequests)->available(), 1024U);
@@ -110,12 +110,13 @@ TEST_F(RingPageTest, A16_MoreThanARingBetweenTheIndicesIsRefused) {
       start_at(RingDirection::kRequests, cons, cons + distance);
       EXPECT_FALSE(RingReader::look(page, RingDirection::kRequests)) << distance;
       EXPECT_FALSE(RingWriter::look(page, RingDirection::kRequests)) << distance;
-      EXPECT_TRUE(RingReader::look(page, RingDirection::kReplies)) << "the other ring";
+      EXPECT_TRUE(RingReader::look(page, RingDirection::kReplies))
+          << "the reply ring must be unaffected";
     }
   }
 }
 
-TEST_F(RingPageTest, A16_NothingIsTakenOrShownBeforeItIsPublished) {
+TEST_F(RingPageTest, A16_ProgressIsInvisibleUntilPublished) {
   auto writer = RingWriter::look(page, RingDirection::kReplies);
   writer->write("hello");
   EXPECT_EQ(RingReader::look(page, RingDirection::kReplies)->available(), 0U);
@@ -133,19 +134,21 @@ TEST_F(RingPageTest, A16_NothingIsTakenOrShownBeforeItIsPublished) {
   EXPECT_EQ(RingWriter::look(page, RingDirection::kReplies)->room(), 1024U);
 }
 
-TEST_F(RingPageTest, A16_ALookLoadsEachIndexOnce) {
+TEST_F(RingPageTest, A16_LoadsEachIndexOnlyOnce) {
   start_at(RingDirection::kRequests, 0, 10);
   auto reader = RingReader::look(page, RingDirection::kRequests);
-  start_at(RingDirection::kRequests, 0x40000000, 0xc0000000);  // the guest changes its mind
+  start_at(RingDirection::kRequests, 0x40000000, 0xc0000000);  // the guest overwrites the indices
   EXPECT_EQ(reader->available(), 10U);
   std::string bytes(4, '?');
   reader->read(bytes);
   reader->publish();
-  EXPECT_EQ(page.load(kRingReqCons), 4U) << "what we publish is our own count";
+  EXPECT_EQ(page.load(kRingReqCons), 4U)
+      << "the published index must come from the reader's private copy";
 }
 
-TEST_F(RingPageTest, A16_MoreThanThereIsIsNeitherReadNorWritten) {
-  // Contracts forbid it; the page and what lies behind it stay whole all the same.
+TEST_F(RingPageTest, A16_ClampsOversizedReadsAndWrites) {
+  // Oversized reads and writes violate the API's preconditions, but must still not corrupt the page
+  // or adjacent memory.
   produce(RingDirection::kRequests, "abc");
   auto reader = RingReader::look(page, RingDirection::kRequests);
   std::string bytes(10, '?');
@@ -158,8 +161,9 @@ TEST_F(RingPageTest, A16_MoreThanThereIsIsNeitherReadNorWritten) {
   EXPECT_EQ(page.load(kRingReqProd), 3U);
 }
 
-// Producer and consumer at once, the stream whole: barriers as the interface demands.
-TEST_F(RingPageTest, A16_AStreamFromAnotherThreadArrivesWhole) {
+// Runs a producer and a consumer concurrently to exercise the memory barriers that the ring
+// protocol requires.
+TEST_F(RingPageTest, A16_ConcurrentStreamArrivesIntact) {
   const std::string sent = pattern(300'000);
   start_at(RingDirection::kRequests, 0xffffff80, 0xffffff80);
   std::thread guest([&] {

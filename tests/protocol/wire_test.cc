@@ -24,7 +24,7 @@ TEST(Wire, A5_HeaderIsFourNativeWordsInOrder) {
   EXPECT_EQ(words, (std::array<std::uint32_t, 4>{1, 0xa0b0c0d0, 3, 4}));
 }
 
-TEST(Wire, A5_AppendedFrameCarriesIdsVerbatim) {
+TEST(Wire, A5_AppendedFramePreservesIds) {
   std::string out = "before";
   ASSERT_TRUE(append_frame(out, MessageType::kError, 0xffffffff, 0x80000000, bytes("ENOENT\0")));
   const DecodeResult result = decode_frame(std::string_view(out).substr(6));
@@ -36,7 +36,7 @@ TEST(Wire, A5_AppendedFrameCarriesIdsVerbatim) {
   EXPECT_TRUE(out.starts_with("before"));
 }
 
-TEST(Wire, A6_Payload4096IsLegalAnd4097IsTooLong) {
+TEST(Wire, A6_PayloadLimitIs4096Bytes) {
   const std::string most(kMaxPayload, 'x');
   const std::string legal = frame(4096, most);
   EXPECT_EQ(decode_frame(legal).status, DecodeStatus::kFrame);
@@ -44,8 +44,9 @@ TEST(Wire, A6_Payload4096IsLegalAnd4097IsTooLong) {
   EXPECT_EQ(decode_frame(frame(4097, most + "x")).status, DecodeStatus::kTooLong);
 }
 
-// What was configured to be sent has to be found again, also by the next process.
-TEST(Wire, B0_6_FramesOfOurOwnMayBeAsLongAsADirectory) {
+// A large DIRECTORY reply, if the configuration allows it, must remain decodable in the output
+// queue, including by the next daemon process.
+TEST(Wire, B0_6_OutgoingFramesMayHoldLargeDirectoryReplies) {
   const std::string payload(kMaxLongDirectory, 'x');
   const auto header = encode_header({1, 2, 3, static_cast<std::uint32_t>(payload.size())});
   const std::string bytes = std::string(header.data(), header.size()) + payload;
@@ -55,7 +56,7 @@ TEST(Wire, B0_6_FramesOfOurOwnMayBeAsLongAsADirectory) {
   EXPECT_EQ(decode_own_frame({longer.data(), longer.size()}).status, DecodeStatus::kTooLong);
 }
 
-TEST(Wire, A7_TooLongIsKnownFromTheHeaderAlone) {
+TEST(Wire, A7_DetectsOversizedFrameFromHeader) {
   for (const std::uint32_t len : {4097U, 0x7fffffffU, 0x80000000U, 0xffffffffU}) {
     const DecodeResult result = decode_frame(frame(len, ""));
     EXPECT_EQ(result.status, DecodeStatus::kTooLong) << len;
@@ -66,7 +67,7 @@ TEST(Wire, A7_TooLongIsKnownFromTheHeaderAlone) {
   }
 }
 
-TEST(Wire, A6_NothingButTheLengthIsChecked) {
+TEST(Wire, A6_ValidatesOnlyLength) {
   std::string bytes_in = frame(0, "");
   const std::uint32_t strange = 0xdeadbeef;
   std::memcpy(bytes_in.data(), &strange, sizeof(strange));
@@ -75,7 +76,7 @@ TEST(Wire, A6_NothingButTheLengthIsChecked) {
   EXPECT_EQ(result.header.type, strange);
 }
 
-TEST(Wire, A9_EmptyPayloadIsAFrameAtOnce) {
+TEST(Wire, A9_HeaderWithEmptyPayloadIsCompleteFrame) {
   const std::string whole = frame(0, "");
   const DecodeResult result = decode_frame(whole);
   ASSERT_EQ(result.status, DecodeStatus::kFrame);
@@ -83,7 +84,7 @@ TEST(Wire, A9_EmptyPayloadIsAFrameAtOnce) {
   EXPECT_EQ(result.consumed, kHeaderSize);
 }
 
-TEST(Wire, A10_EveryCutOfAFrameSaysHowMuchIsMissing) {
+TEST(Wire, A10_PartialFrameReportsMissingBytes) {
   const std::string whole = frame(3, "abc");
   for (std::size_t have = 0; have < whole.size(); ++have) {
     const DecodeResult result = decode_frame(std::string_view(whole).substr(0, have));
@@ -93,7 +94,7 @@ TEST(Wire, A10_EveryCutOfAFrameSaysHowMuchIsMissing) {
   }
 }
 
-TEST(Wire, A10_BytesBehindAFrameAreLeftAlone) {
+TEST(Wire, A10_DoesNotConsumeBytesAfterFrame) {
   const std::string whole = frame(3, "abc") + frame(1, "d");
   const DecodeResult first = decode_frame(whole);
   ASSERT_EQ(first.status, DecodeStatus::kFrame);
@@ -104,14 +105,14 @@ TEST(Wire, A10_BytesBehindAFrameAreLeftAlone) {
   EXPECT_EQ(first.consumed + second.consumed, whole.size());
 }
 
-TEST(Wire, B0_6_OverlongReplyIsRefusedAndAppendsNothing) {
+TEST(Wire, B0_6_RejectsOversizedReplyWithoutAppending) {
   std::string out = "before";
   EXPECT_FALSE(append_frame(out, MessageType::kRead, 1, 0, std::string(kMaxPayload + 1, 'x')));
   EXPECT_EQ(out, "before");
   EXPECT_TRUE(append_frame(out, MessageType::kRead, 1, 0, std::string(kMaxPayload, 'x')));
 }
 
-TEST(Wire, B0_1_OnlyTypesWithAHandlerAreRequests) {
+TEST(Wire, B0_1_OnlyHandledTypesAreRequests) {
   for (std::uint32_t type = 0; type < 70000; ++type) {
     const bool expected = type < 27 && type != 15 && type != 16 && type != 20;
     EXPECT_EQ(is_request_type(type), expected) << type;
@@ -119,7 +120,7 @@ TEST(Wire, B0_1_OnlyTypesWithAHandlerAreRequests) {
   EXPECT_FALSE(is_request_type(0xffffffff));
 }
 
-TEST(Wire, I10_TypesHaveTheirTraceNames) {
+TEST(Wire, I10_MessageNamesMatchTraceNames) {
   const char* const names[] = {"CONTROL",
                                "DIRECTORY",
                                "READ",

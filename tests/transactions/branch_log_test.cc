@@ -1,4 +1,4 @@
-// The bytes of a branch's log: what is written comes back, and nothing else is believed.
+// Tests the encoding of the branch log: valid entries round-trip, and all other input is rejected.
 #include "transactions/branch_log.hh"
 
 #include <gtest/gtest.h>
@@ -22,7 +22,8 @@ std::string encoded(const BranchLogEntry& entry) {
   const std::size_t size = encoded_size(entry);
   std::string out(size + 8, '\x5a');
   encode(entry, out.data());
-  EXPECT_EQ(out.substr(size), std::string(8, '\x5a')) << "wrote beyond what it measured";
+  EXPECT_EQ(out.substr(size), std::string(8, '\x5a'))
+      << "encode() wrote more than encoded_size() bytes";
   out.resize(size);
   return out;
 }
@@ -49,7 +50,7 @@ class BranchLogTest : public testing::Test {
   std::string_view wrong(std::string bytes) {
     std::string_view rest = bytes;
     const auto entry = take_entry(rest, table_);
-    if (entry) return "nothing";
+    if (entry) return "no error";
     EXPECT_EQ(rest.size(), bytes.size());
     return entry.error().what;
   }
@@ -57,7 +58,7 @@ class BranchLogTest : public testing::Test {
   store::PermTable table_;
 };
 
-/// Any entry that a branch can make; its strings live in `strings`.
+/// Returns a random valid operation entry. Its strings are stored in `strings`.
 BranchLogEntry random_entry(std::mt19937_64& random, store::PermTable& table,
                             std::vector<std::string>& strings) {
   BranchLogEntry entry;
@@ -92,8 +93,9 @@ BranchLogEntry random_entry(std::mt19937_64& random, store::PermTable& table,
   return entry;
 }
 
-TEST(AnswerHash, IsSipHash24) {
-  // The vectors of its authors: the key 00 01 … 0f, and 00 01 … of each length.
+TEST(AnswerHash, MatchesSipHash24TestVectors) {
+  // Test vectors from the SipHash authors. The key is 00 01 … 0f, and the message is 00 01 … up to
+  // the given length.
   const HashKey key{.low = 0x0706050403020100, .high = 0x0f0e0d0c0b0a0908};
   const std::map<std::size_t, std::uint64_t> vectors{
       {1, 0x74f839c593dc67fd}, {7, 0xab0200f58b01d137},  {8, 0x93f5f5799a932462},
@@ -105,7 +107,7 @@ TEST(AnswerHash, IsSipHash24) {
   }
 }
 
-TEST(AnswerHash, TellsAnswersApartButForTheGenerationOfAPart) {
+TEST(AnswerHash, DistinguishesRepliesButIgnoresDirectoryPartGeneration) {
   const HashKey key{1, 2};
   const auto hash = [&](OperationKind kind, const Answer& answer) {
     return hash_answer(key, kind, answer);
@@ -128,7 +130,7 @@ TEST(AnswerHash, TellsAnswersApartButForTheGenerationOfAPart) {
   EXPECT_NE(hash(part, early), hash(part, other));
 }
 
-TEST_F(BranchLogTest, AWriteHasTheseBytes) {
+TEST_F(BranchLogTest, EncodesExpectedBytes) {
   EXPECT_EQ(encoded(write(7, "/a/b", "hi")), std::string("\x2e\0\0\0"
                                                          "\x07\0\0\0"
                                                          "\x02\0\x04\0"
@@ -148,7 +150,7 @@ TEST_F(BranchLogTest, AWriteHasTheseBytes) {
                                                                        12));
 }
 
-TEST_F(BranchLogTest, EveryEntryComesBackEqual) {
+TEST_F(BranchLogTest, RandomEntriesRoundTrip) {
   std::mt19937_64 random(1);
   for (int round = 0; round < 2000; ++round) {
     std::vector<std::string> strings;
@@ -163,7 +165,7 @@ TEST_F(BranchLogTest, EveryEntryComesBackEqual) {
   }
 }
 
-TEST_F(BranchLogTest, TheOpenTransactionsAreThoseThatStartedAndDidNotEnd) {
+TEST_F(BranchLogTest, ReturnsOnlyOpenTransactions) {
   std::string bytes;
   const auto add = [&](const BranchLogEntry& entry) { bytes += encoded(entry); };
   add({.tx_id = 3, .kind = Kind::kStarted});
@@ -183,11 +185,11 @@ TEST_F(BranchLogTest, TheOpenTransactionsAreThoseThatStartedAndDidNotEnd) {
   EXPECT_EQ((*open)[1].id, 9U);
   EXPECT_TRUE((*open)[1].entries.empty());
   EXPECT_EQ((*open)[2].id, 3U);
-  EXPECT_TRUE((*open)[2].entries.empty()) << "those were of the one that ended";
+  EXPECT_TRUE((*open)[2].entries.empty()) << "the entries of the ended transaction must be dropped";
   EXPECT_TRUE(read_branch_log("", table_)->empty());
 }
 
-TEST_F(BranchLogTest, EntriesThatDoNotFollowFromEachOtherAreDamageAndNamed) {
+TEST_F(BranchLogTest, ReportsInconsistentEntrySequences) {
   const std::string started = encoded({.tx_id = 1, .kind = Kind::kStarted});
   const std::string ended = encoded({.tx_id = 1, .kind = Kind::kEnded});
   const std::string one = encoded(write(1, "/a", "x"));
@@ -200,40 +202,40 @@ TEST_F(BranchLogTest, EntriesThatDoNotFollowFromEachOtherAreDamageAndNamed) {
   }
 }
 
-TEST_F(BranchLogTest, WhatNoRequestCanSayIsNotBelieved) {
+TEST_F(BranchLogTest, RejectsInvalidFields) {
   const std::string good = encoded(write(1, "/a/b", "hi"));
-  ASSERT_EQ(wrong(good), "nothing");
+  ASSERT_EQ(wrong(good), "no error");
   const auto with = [&](std::size_t at, char byte) {
     std::string bytes = good;
     bytes[at] = byte;
     return wrong(bytes);
   };
-  EXPECT_NE(with(0, 45), "nothing");
-  EXPECT_NE(with(0, 0), "nothing");
-  EXPECT_NE(with(3, 1), "nothing");
-  EXPECT_NE(with(4, 0), "nothing") << "transaction 0";
-  EXPECT_NE(with(8, 0), "nothing");
-  EXPECT_NE(with(8, 6), "nothing");
-  EXPECT_NE(with(8, 4), "nothing") << "not run, and not poisoned";
-  EXPECT_NE(with(8, 1), "nothing") << "a start with an operation";
-  EXPECT_NE(with(9, 2), "nothing");
-  EXPECT_NE(with(10, 8), "nothing") << "no such operation";
-  EXPECT_NE(with(10, 0), "nothing") << "a READ with a value";
-  EXPECT_NE(with(10, 7), "nothing") << "SET_PERMS without permissions";
-  EXPECT_NE(with(11, 1), "nothing");
-  EXPECT_NE(with(12, 5), "nothing") << "an ancestor longer than the path";
-  EXPECT_NE(with(14, 1), "nothing") << "room for names of a WRITE";
-  EXPECT_NE(with(24, 1), "nothing");
-  EXPECT_NE(with(32, 3), "nothing");
-  EXPECT_NE(with(35, 17), "nothing");
-  EXPECT_NE(with(36, 1), "nothing");
-  EXPECT_NE(with(38, 1), "nothing");
-  EXPECT_NE(with(40, 'a'), "nothing") << "a relative path";
-  EXPECT_NE(with(40, '@'), "nothing") << "a special node is not written";
-  EXPECT_NE(with(41, '/'), "nothing");
-  EXPECT_NE(with(43, '/'), "nothing");
-  EXPECT_NE(with(43, '\0'), "nothing");
-  EXPECT_EQ(with(45, '\0'), "nothing") << "values may be anything";
+  EXPECT_NE(with(0, 45), "no error");
+  EXPECT_NE(with(0, 0), "no error");
+  EXPECT_NE(with(3, 1), "no error");
+  EXPECT_NE(with(4, 0), "no error") << "transaction 0";
+  EXPECT_NE(with(8, 0), "no error");
+  EXPECT_NE(with(8, 6), "no error");
+  EXPECT_NE(with(8, 4), "no error") << "kNotRun without the poisoned flag";
+  EXPECT_NE(with(8, 1), "no error") << "a start entry with an operation";
+  EXPECT_NE(with(9, 2), "no error");
+  EXPECT_NE(with(10, 8), "no error") << "an unknown operation";
+  EXPECT_NE(with(10, 0), "no error") << "a READ with a value";
+  EXPECT_NE(with(10, 7), "no error") << "SET_PERMS without permissions";
+  EXPECT_NE(with(11, 1), "no error");
+  EXPECT_NE(with(12, 5), "no error") << "an ancestor longer than the path";
+  EXPECT_NE(with(14, 1), "no error") << "a WRITE with a names capacity";
+  EXPECT_NE(with(24, 1), "no error");
+  EXPECT_NE(with(32, 3), "no error");
+  EXPECT_NE(with(35, 17), "no error");
+  EXPECT_NE(with(36, 1), "no error");
+  EXPECT_NE(with(38, 1), "no error");
+  EXPECT_NE(with(40, 'a'), "no error") << "a relative path";
+  EXPECT_NE(with(40, '@'), "no error") << "a WRITE to a special node";
+  EXPECT_NE(with(41, '/'), "no error");
+  EXPECT_NE(with(43, '/'), "no error");
+  EXPECT_NE(with(43, '\0'), "no error");
+  EXPECT_EQ(with(45, '\0'), "no error") << "values may contain any byte";
 
   BranchLogEntry big = write(1, "/a", {});
   const std::string value(protocol::kMaxPayload + 1, 'v');
@@ -241,7 +243,7 @@ TEST_F(BranchLogTest, WhatNoRequestCanSayIsNotBelieved) {
   EXPECT_EQ(encoded_size(big), 0U);
 }
 
-TEST_F(BranchLogTest, SurvivesEveryCutAndEveryFlippedByte) {
+TEST_F(BranchLogTest, HandlesTruncationAndBitFlipsAtEveryOffset) {
   std::mt19937_64 random(2);
   std::string good;
   std::vector<std::string> strings;
@@ -259,11 +261,11 @@ TEST_F(BranchLogTest, SurvivesEveryCutAndEveryFlippedByte) {
     for (const auto& transaction : *open) {
       for (const auto& entry : transaction.entries) {
         ASSERT_NE(flipped.find(encoded(entry)), std::string::npos)
-            << "what is believed is what is there";
+            << "an accepted entry must re-encode to its input bytes";
       }
     }
   }
-  EXPECT_EQ(whole, 25U) << "cut between entries only";
+  EXPECT_EQ(whole, 25U) << "only truncation at an entry boundary leaves a valid log";
 }
 
 }  // namespace

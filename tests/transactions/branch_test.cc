@@ -52,7 +52,7 @@ class BranchTest : public ::testing::Test {
   Decision last_;
 };
 
-TEST_F(BranchTest, Transaction_E5_SeesItsOwnWritesAndOthersDoNotBeforeCommit) {
+TEST_F(BranchTest, Transaction_E5_WritesAreVisibleOnlyInsideUntilCommit) {
   Branch branch(1, head_, Caller{});
   EXPECT_EQ(in(branch, OperationKind::kWrite, "/a", "1"), std::string("OK\0", 3));
   EXPECT_EQ(in(branch, OperationKind::kRead, "/a"), "1");
@@ -62,14 +62,14 @@ TEST_F(BranchTest, Transaction_E5_SeesItsOwnWritesAndOthersDoNotBeforeCommit) {
   EXPECT_EQ(head_value("/a"), "1");
 }
 
-TEST_F(BranchTest, Generations_B6_MissingAncestorsCountEachAlsoAfterAMovedBase) {
+TEST_F(BranchTest, Generations_B6_EachCreatedAncestorAdvancesGenerationAcrossRebase) {
   outside(OperationKind::kWrite, "/other");
   Branch branch(1, head_, Caller{});
   const auto generation = [&](const char* path) {
     return in(branch, OperationKind::kDirectoryPart, path, "").substr(0, 2);
   };
   (void)in(branch, OperationKind::kWrite, "/a/b/c");
-  // 1: the base. Each node made is a step of its own, and its parent's.
+  // The base has generation 1. Each created node takes the next generation, as does its parent.
   EXPECT_EQ(generation("/"), std::string("2\0", 2));
   EXPECT_EQ(generation("/a"), std::string("3\0", 2));
   EXPECT_EQ(generation("/a/b"), std::string("4\0", 2));
@@ -89,7 +89,7 @@ TEST_F(BranchTest, Generations_B6_MissingAncestorsCountEachAlsoAfterAMovedBase) 
   EXPECT_EQ(head_.tree().find("/a/d")->generation(), seq_);
 }
 
-TEST_F(BranchTest, Transaction_E5_ReadOutsideWriteWriteIsEagainAndSaysWhy) {
+TEST_F(BranchTest, Transaction_E5_StaleReadConflictsAndReportsCause) {
   outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)in(branch, OperationKind::kRead, "/a");
@@ -106,7 +106,7 @@ TEST_F(BranchTest, Transaction_E5_ReadOutsideWriteWriteIsEagainAndSaysWhy) {
   EXPECT_EQ(head_.tree().find("/b"), nullptr);
 }
 
-TEST_F(BranchTest, Transaction_Design4_TheCulpritIsNotWhoeverCameLater) {
+TEST_F(BranchTest, Transaction_Design4_ConflictIsNotAttributedToLaterUnrelatedCommit) {
   outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)in(branch, OperationKind::kRead, "/a");
@@ -119,8 +119,9 @@ TEST_F(BranchTest, Transaction_Design4_TheCulpritIsNotWhoeverCameLater) {
   EXPECT_EQ(last_.conflict->blocking_domid, 5);
 }
 
-// Bug: each node on a new path took a place among the changes remembered, and 17 long paths all.
-TEST_F(BranchTest, Bug_E13_LongPathsDoNotHideTheCulprit) {
+// Regression test: every node on a newly created path used a slot in RecentChanges, so 17 long
+// paths evicted all other entries.
+TEST_F(BranchTest, Bug_E13_LongPathsDoNotEvictConflictCause) {
   outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)in(branch, OperationKind::kRead, "/a");
@@ -136,7 +137,7 @@ TEST_F(BranchTest, Bug_E13_LongPathsDoNotHideTheCulprit) {
   EXPECT_EQ(last_.conflict->blocking_domid, 5);
 }
 
-TEST_F(BranchTest, Transaction_Design4_WhoMadeAChainOfNodesIsTheCulprit) {
+TEST_F(BranchTest, Transaction_Design4_ConflictIsAttributedToCreatorOfImplicitNodes) {
   outside(OperationKind::kMkdir, "/a");
   using K = OperationKind;
   for (const auto& [kind, path] :
@@ -157,7 +158,7 @@ TEST_F(BranchTest, Transaction_Design4_WhoMadeAChainOfNodesIsTheCulprit) {
   }
 }
 
-TEST_F(BranchTest, Transaction_Design4_SiblingsOfOneParentMerge) {
+TEST_F(BranchTest, Transaction_Design4_MergesConcurrentlyCreatedSiblings) {
   outside(OperationKind::kMkdir, "/p");
   Branch one(1, head_, Caller{});
   Branch two(2, head_, Caller{});
@@ -169,7 +170,7 @@ TEST_F(BranchTest, Transaction_Design4_SiblingsOfOneParentMerge) {
   EXPECT_EQ(head_.tree().find("/p")->child_count(), 2U);
 }
 
-TEST_F(BranchTest, Transaction_Design4_TheSameValueWrittenOutsideIsNoConflict) {
+TEST_F(BranchTest, Transaction_Design4_ConcurrentWriteOfSameValueDoesNotConflict) {
   outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)in(branch, OperationKind::kRead, "/a");
@@ -178,7 +179,7 @@ TEST_F(BranchTest, Transaction_Design4_TheSameValueWrittenOutsideIsNoConflict) {
   EXPECT_EQ(end(branch), Decision::Kind::kCommit);
 }
 
-TEST_F(BranchTest, Transaction_Design4_AnswersRestoredBeforeTheEndAreNoConflict) {
+TEST_F(BranchTest, Transaction_Design4_RevertedConcurrentWriteDoesNotConflict) {
   outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)in(branch, OperationKind::kRead, "/a");
@@ -188,7 +189,7 @@ TEST_F(BranchTest, Transaction_Design4_AnswersRestoredBeforeTheEndAreNoConflict)
   EXPECT_EQ(end(branch), Decision::Kind::kCommit);
 }
 
-TEST_F(BranchTest, Transaction_Design4_ReadersNeverConflict) {
+TEST_F(BranchTest, Transaction_Design4_ReadOnlyTransactionNeverConflicts) {
   outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   EXPECT_EQ(in(branch, OperationKind::kRead, "/a"), "1");
@@ -197,14 +198,14 @@ TEST_F(BranchTest, Transaction_Design4_ReadersNeverConflict) {
   EXPECT_EQ(end(branch), Decision::Kind::kNothing);
 }
 
-TEST_F(BranchTest, Transaction_E11_AFailedRequestDoesNotPoison) {
+TEST_F(BranchTest, Transaction_E11_FailedRequestDoesNotPoisonTransaction) {
   Branch branch(1, head_, Caller{});
   EXPECT_EQ(in(branch, OperationKind::kRm, "/no/such"), "ENOENT");
   (void)in(branch, OperationKind::kWrite, "/b");
   EXPECT_EQ(end(branch), Decision::Kind::kCommit);
 }
 
-TEST_F(BranchTest, Transaction_Design4_AFailedReadIsAnAnswerToo) {
+TEST_F(BranchTest, Transaction_Design4_FailedReadCanCauseConflict) {
   Branch branch(1, head_, Caller{});
   EXPECT_EQ(in(branch, OperationKind::kRead, "/a"), "ENOENT");
   (void)in(branch, OperationKind::kWrite, "/b");
@@ -213,9 +214,9 @@ TEST_F(BranchTest, Transaction_Design4_AFailedReadIsAnAnswerToo) {
   EXPECT_EQ(last_.conflict->path, "/a");
 }
 
-// Found by the oracle: the node the branch removed is the same on both sides, the list its
-// successor inherits is not.
-TEST_F(BranchTest, Bug_RemovedAndMadeAgainInheritsFromTheHead) {
+// Regression test for a bug found by the oracle. The removed node is identical in the base and the
+// head, but the permissions that the recreated node inherits differ.
+TEST_F(BranchTest, Bug_RecreatedNodeInheritsPermissionsFromHead) {
   outside(OperationKind::kWrite, "/c/d");
   Branch branch(1, head_, Caller{});
   (void)in(branch, OperationKind::kRm, "/c/d");
@@ -231,7 +232,7 @@ TEST_F(BranchTest, Bug_RemovedAndMadeAgainInheritsFromTheHead) {
   EXPECT_EQ(head_.tree().find("/c/d")->perms()->owner(), 5);
 }
 
-TEST_F(BranchTest, Rebase_Design4_ADoomedBranchFailsEvenIfTheHeadChangedBack) {
+TEST_F(BranchTest, Rebase_Design4_DoomedBranchFailsEvenIfChangeIsReverted) {
   outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});
   (void)in(branch, OperationKind::kRead, "/a");
@@ -244,7 +245,7 @@ TEST_F(BranchTest, Rebase_Design4_ADoomedBranchFailsEvenIfTheHeadChangedBack) {
   EXPECT_EQ(last_.conflict->path, "/a");
 }
 
-TEST_F(BranchTest, Pins_Design4_AThousandOpenTransactionsDoNotPinTheRewrittenTree) {
+TEST_F(BranchTest, Snapshots_Design4_MemoryIsBoundedWithThousandOpenTransactions) {
   constexpr int kNodes = 2000;
   constexpr std::size_t kLimit = 1U << 20;
   for (int i = 0; i < kNodes; ++i) {
@@ -272,7 +273,7 @@ TEST_F(BranchTest, Pins_Design4_AThousandOpenTransactionsDoNotPinTheRewrittenTre
   }
   EXPECT_EQ(branches.size(), 1000U);
   EXPECT_LE(set.bases(), limits.bases);
-  // The stated bound: the limit, and what one change adds before it is looked at.
+  // The documented bound is the limit plus the growth from one change before the next enforce().
   EXPECT_LE(most, kLimit + 64 * 1024);
   EXPECT_LE(stats_.total_bytes, plain + kLimit + 64 * 1024);
   for (auto& branch : branches) set.remove(*branch);
@@ -280,7 +281,7 @@ TEST_F(BranchTest, Pins_Design4_AThousandOpenTransactionsDoNotPinTheRewrittenTre
   EXPECT_EQ(head_.pinned_bytes(), 0U);
 }
 
-TEST_F(BranchTest, Pins_Design4_NoMoreThanKDistinctBases) {
+TEST_F(BranchTest, Snapshots_Design4_NumberOfBasesIsBounded) {
   PinLimits limits;
   limits.bases = 4;
   BranchSet set(limits);
@@ -294,7 +295,7 @@ TEST_F(BranchTest, Pins_Design4_NoMoreThanKDistinctBases) {
   }
 }
 
-TEST_F(BranchTest, Pins_Design4_AnOldBaseMovesUnobservably) {
+TEST_F(BranchTest, Snapshots_Design4_OldBranchIsRebasedTransparently) {
   BranchSet set(PinLimits{});
   outside(OperationKind::kWrite, "/a", "1");
   Branch branch(1, head_, Caller{});

@@ -29,7 +29,7 @@ class FiredTest : public ::testing::Test {
     if (kind == OperationKind::kSetPerms) operation.perms = perms();
     (void)branch.execute(table_, operation, scratch_);
   }
-  /// "path" or "path-" for a removal, in order.
+  /// Returns the paths that fire watches, in order. A removal has the suffix "-".
   std::vector<std::string> fired(Branch& branch) {
     const Decision decision = branch.decide(head_);
     std::vector<Fired> out;
@@ -48,7 +48,7 @@ class FiredTest : public ::testing::Test {
 
 using Names = std::vector<std::string>;
 
-TEST_F(FiredTest, Watch_D11_OncePerNodeInOrderOfFirstAccess) {
+TEST_F(FiredTest, Watch_D11_FiresOncePerNodeInOrderOfFirstAccess) {
   make("/a");
   make("/b");
   Branch branch(1, head_, Caller{});
@@ -59,7 +59,7 @@ TEST_F(FiredTest, Watch_D11_OncePerNodeInOrderOfFirstAccess) {
   EXPECT_EQ(fired(branch), (Names{"/b", "/a"}));
 }
 
-TEST_F(FiredTest, Watch_D12_ImplicitParentsAndMkdirOfAnExistingNodeAreSilent) {
+TEST_F(FiredTest, Watch_D12_ImplicitParentsAndRedundantMkdirDoNotFire) {
   make("/a");
   Branch branch(1, head_, Caller{});
   in(branch, OperationKind::kMkdir, "/a");
@@ -67,7 +67,7 @@ TEST_F(FiredTest, Watch_D12_ImplicitParentsAndMkdirOfAnExistingNodeAreSilent) {
   EXPECT_EQ(fired(branch), (Names{"/x/y/z"}));
 }
 
-TEST_F(FiredTest, Watch_D13_MadeAndRemovedInOneTransactionIsSilent) {
+TEST_F(FiredTest, Watch_D13_NodeCreatedAndRemovedInTransactionDoesNotFire) {
   Branch branch(1, head_, Caller{});
   in(branch, OperationKind::kWrite, "/t/x");
   in(branch, OperationKind::kRm, "/t/x");
@@ -77,7 +77,7 @@ TEST_F(FiredTest, Watch_D13_MadeAndRemovedInOneTransactionIsSilent) {
   EXPECT_EQ(fired(branch), (Names{"/u"}));
 }
 
-TEST_F(FiredTest, Watch_D4_ChangedAndThenRemovedWithAnAncestorFiresBoth) {
+TEST_F(FiredTest, Watch_D4_WriteThenAncestorRemovalFiresBoth) {
   make("/a");
   make("/a/n");
   Branch branch(1, head_, Caller{});
@@ -86,7 +86,7 @@ TEST_F(FiredTest, Watch_D4_ChangedAndThenRemovedWithAnAncestorFiresBoth) {
   EXPECT_EQ(fired(branch), (Names{"/a/n", "/a-"}));
 }
 
-TEST_F(FiredTest, Watch_D13_RemovedAndMadeAgainFiresBoth) {
+TEST_F(FiredTest, Watch_D13_RemovalThenRecreationFiresBoth) {
   make("/a");
   Branch branch(1, head_, Caller{});
   in(branch, OperationKind::kRm, "/a");
@@ -94,21 +94,21 @@ TEST_F(FiredTest, Watch_D13_RemovedAndMadeAgainFiresBoth) {
   EXPECT_EQ(fired(branch), (Names{"/a-", "/a/n"}));
 }
 
-TEST_F(FiredTest, Watch_D11_WhatWasLookedAtFromFurtherUpLaterIsCountedFromThere) {
+TEST_F(FiredTest, Watch_D11_ReadOfMissingNodeAccessesNearestExistingAncestor) {
   make("/a");
   make("/a/b");
   make("/a/b/c");
   make("/z");
   Branch branch(1, head_, Caller{});
-  in(branch, OperationKind::kRead, "/a/b/c/d");  // looks at /a/b/c
+  in(branch, OperationKind::kRead, "/a/b/c/d");  // accesses /a/b/c, the nearest existing ancestor
   in(branch, OperationKind::kRm, "/a/b");
-  in(branch, OperationKind::kRead, "/a/b/c/d");  // looks at /a
+  in(branch, OperationKind::kRead, "/a/b/c/d");  // now accesses /a
   in(branch, OperationKind::kWrite, "/z");
   in(branch, OperationKind::kWrite, "/a");
   EXPECT_EQ(fired(branch), (Names{"/a/b-", "/a", "/z"}));
 }
 
-TEST_F(FiredTest, Watch_D7_TheListBeforeTheChangeIsKept) {
+TEST_F(FiredTest, Watch_D7_ReportsPermissionsBeforeChange) {
   make("/a");
   const store::PermRef before = head_.tree().find("/a")->perms();
   std::vector<store::Change> changes{store::Change{.kind = store::ChangeKind::kSetPerms,

@@ -1,4 +1,4 @@
-// The log that a branch is resumed from, as the tests of that keep it.
+// Helpers for building a branch log, shared by the tests of Branch::resume().
 #pragma once
 
 #include <string>
@@ -12,7 +12,7 @@ namespace vxs::transactions::test {
 inline constexpr HashKey kKey{.low = 11, .high = 12};
 inline constexpr TxId kId = 5;
 
-/// Data, or the error's name.
+/// Returns "=" followed by the reply's data, or the name of the error.
 inline std::string text(const Answer& answer) {
   if (!answer.ok) return std::string(protocol::error_name(answer.error));
   return "=" + std::string(answer.data);
@@ -24,7 +24,7 @@ inline std::string encoded(const BranchLogEntry& entry) {
   return bytes;
 }
 
-/// What every log begins with.
+/// Returns the encoded start entry for transaction kId, with which every log begins.
 inline std::string started() {
   return encoded({.tx_id = kId, .kind = BranchLogEntry::Kind::kStarted});
 }

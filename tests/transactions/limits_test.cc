@@ -1,4 +1,5 @@
-// What limits do to requests and transactions of a guest, at the limit and one above it.
+// Tests quota enforcement for a guest's requests and transactions, both at and just above each
+// limit.
 #include <gtest/gtest.h>
 
 #include <memory>
@@ -47,7 +48,8 @@ class LimitsTest : public testing::Test {
                     .ok);
   }
 
-  /// What a request of the guest outside a transaction is refused with; commits it if it is not.
+  /// Runs a guest request outside a transaction. Returns the quota error if there is one; otherwise
+  /// commits the request and returns nullopt.
   std::optional<Error> guest(OperationKind kind, std::string_view path, std::string_view value = {},
                              store::PermRef perms = {}) {
     limits_.owned = static_cast<std::uint64_t>(usage_.of(kGuest).nodes);
@@ -93,19 +95,19 @@ constexpr auto kWrite = OperationKind::kWrite;
 constexpr auto kRm = OperationKind::kRm;
 constexpr auto kRead = OperationKind::kRead;
 
-TEST_F(LimitsTest, Nodes_G2_TheLimitIsAllowedAndOneMoreIsEnospc) {
-  limits_.most_nodes = 3;  // with /g
+TEST_F(LimitsTest, Nodes_G2_LimitIsInclusiveAndExcessIsEnospc) {
+  limits_.most_nodes = 3;  // including /g
   EXPECT_EQ(guest(kWrite, "/g/a"), std::nullopt);
   EXPECT_EQ(guest(kWrite, "/g/b"), std::nullopt);
   EXPECT_EQ(guest(kWrite, "/g/c"), Error::kNospc);
   EXPECT_EQ(guest(kWrite, "/g/b", "rewritten"), std::nullopt);  // G4
   EXPECT_EQ(guest(kRm, "/g/a"), std::nullopt);
-  EXPECT_EQ(guest(kWrite, "/g/c/d"), Error::kNospc);  // two at once
+  EXPECT_EQ(guest(kWrite, "/g/c/d"), Error::kNospc);  // would create two nodes
   EXPECT_EQ(guest(kWrite, "/g/c"), std::nullopt);
   expect_recount();
 }
 
-TEST_F(LimitsTest, Nodes_G4_GiftsCountAndStopTheNextCreationOnly) {
+TEST_F(LimitsTest, Nodes_G4_TransferredNodesCountButBlockOnlyCreation) {
   limits_.most_nodes = 2;
   as_dom0(kWrite, "/gift1");
   as_dom0(kWrite, "/gift2");
@@ -120,20 +122,20 @@ TEST_F(LimitsTest, Nodes_G4_GiftsCountAndStopTheNextCreationOnly) {
   expect_recount();
 }
 
-TEST_F(LimitsTest, NodeSize_G2_G3_ValueAtTheLimitAndOneByteMore) {
+TEST_F(LimitsTest, NodeSize_G2_G3_LimitIsInclusive) {
   limits_.size = 2048;
   EXPECT_EQ(guest(kWrite, "/g/a", std::string(2048 - 16 - 8, 'x')), std::nullopt);
   EXPECT_EQ(guest(kWrite, "/g/a", std::string(2048 - 16 - 8 + 1, 'x')), Error::kNospc);
   EXPECT_EQ(guest(kWrite, "/g/b", std::string(2048 - 16 - 8 + 1, 'x')), Error::kNospc);
 }
 
-TEST_F(LimitsTest, NodeSize_G3_ChildrensNamesCountForTheParent) {
-  limits_.size = 64;  // 16 + 8: room for 40 bytes of names
+TEST_F(LimitsTest, NodeSize_G3_ChildNamesCountTowardsParent) {
+  limits_.size = 64;  // 16 + 8 bytes of overhead leave 40 bytes for names
   for (char name = 'a'; name < 'a' + 20; ++name) {
     EXPECT_EQ(guest(kWrite, "/g/" + std::string(1, name)), std::nullopt);
   }
   EXPECT_EQ(guest(kWrite, "/g/z"), Error::kNospc);
-  EXPECT_EQ(guest(kWrite, "/g", "v"), Error::kNospc);  // its own value too
+  EXPECT_EQ(guest(kWrite, "/g", "v"), Error::kNospc);  // the parent's value counts too
   EXPECT_EQ(guest(OperationKind::kSetPerms, "/g", {},
                   list({{.domid = 5, .incarnation = 7}, {.domid = 1}})),
             Error::kNospc);
@@ -142,15 +144,15 @@ TEST_F(LimitsTest, NodeSize_G3_ChildrensNamesCountForTheParent) {
   expect_recount();
 }
 
-TEST_F(LimitsTest, NodeSize_B4_AChildOfATooLargeNodeCanBeRemoved) {
+TEST_F(LimitsTest, NodeSize_B4_AllowsRemovingChildOfOversizedNode) {
   EXPECT_EQ(guest(kWrite, "/g/a"), std::nullopt);
   EXPECT_EQ(guest(kWrite, "/g", std::string(100, 'x')), std::nullopt);
   limits_.size = 50;
   EXPECT_EQ(guest(kRm, "/g/a"), std::nullopt);
 }
 
-TEST_F(LimitsTest, Memory_G6_G7_TheLastByteIsAllowedAndOneMoreIsEnomem) {
-  // A new node: 16 + 8 + value + path, and its name in the parent.
+TEST_F(LimitsTest, Memory_G6_G7_LimitIsInclusiveAndExcessIsEnomem) {
+  // A new node costs 16 + 8 bytes plus its value, its path and its name in the parent.
   const std::uint64_t node = 16 + 8 + 10 + 4 + 2;
   limits_.used = 1000;
   limits_.memory = 1000 + node - 1;
@@ -158,19 +160,19 @@ TEST_F(LimitsTest, Memory_G6_G7_TheLastByteIsAllowedAndOneMoreIsEnomem) {
   limits_.memory = 1000 + node;
   EXPECT_EQ(guest(kWrite, "/g/a", std::string(10, 'x')), std::nullopt);
   EXPECT_EQ(usage_.of(kGuest).bytes, 16 + 8 + 2 + 2 + 16 + 8 + 10 + 4);
-  limits_.memory = 1;  // above already
+  limits_.memory = 1;  // the guest is now over quota
   EXPECT_EQ(guest(kWrite, "/g/a", std::string(10, 'y')), std::nullopt);
   EXPECT_EQ(guest(kWrite, "/g/a", std::string(11, 'y')), Error::kNomem);
   EXPECT_EQ(guest(kRm, "/g/a"), std::nullopt);
   expect_recount();
 }
 
-TEST_F(LimitsTest, Transaction_E10_TheNodeAboveTheLimitIsEnospcAndPoisons) {
+TEST_F(LimitsTest, Transaction_E10_AccessingTooManyNodesIsEnospcAndPoisons) {
   limits_.touched = 4;
   Branch branch(1, head_, guest_);
-  EXPECT_TRUE(in(branch, kWrite, "/g/a").ok);  // and /g, which decided
+  EXPECT_TRUE(in(branch, kWrite, "/g/a").ok);  // also accesses /g for the permission check
   EXPECT_TRUE(in(branch, kWrite, "/g/b").ok);
-  EXPECT_TRUE(in(branch, kRead, "/g/a").ok);  // not another one
+  EXPECT_TRUE(in(branch, kRead, "/g/a").ok);  // already counted
   EXPECT_FALSE(in(branch, kRead, "/g/c").ok);
   EXPECT_EQ(branch.touched_nodes(), 4U);
   EXPECT_FALSE(branch.poisoned());
@@ -183,7 +185,7 @@ TEST_F(LimitsTest, Transaction_E10_TheNodeAboveTheLimitIsEnospcAndPoisons) {
   EXPECT_EQ(decision.error, Error::kNomem);  // B13
 }
 
-TEST_F(LimitsTest, Transaction_E10_RemovedNodesCountAndForbiddenOnesDoNot) {
+TEST_F(LimitsTest, Transaction_E10_CountsRemovedNodesUnlessRemovalIsDenied) {
   for (const char* path : {"/g/t/1", "/g/t/2", "/g/t/3", "/dom0/1", "/dom0/2", "/dom0/3"}) {
     as_dom0(kWrite, path);
   }
@@ -206,7 +208,7 @@ TEST_F(LimitsTest, Transaction_E10_RemovedNodesCountAndForbiddenOnesDoNot) {
   EXPECT_TRUE(branch.poisoned());
 }
 
-TEST_F(LimitsTest, Transaction_E9_CreatesCountTogetherWithTheHeads) {
+TEST_F(LimitsTest, Transaction_E9_NodeQuotaIncludesCommittedAndPendingNodes) {
   limits_.most_nodes = 4;
   EXPECT_EQ(guest(kWrite, "/g/a"), std::nullopt);
   Branch branch(1, head_, guest_);
@@ -219,7 +221,7 @@ TEST_F(LimitsTest, Transaction_E9_CreatesCountTogetherWithTheHeads) {
   EXPECT_EQ(end(branch).kind, Decision::Kind::kCommit);
 }
 
-TEST_F(LimitsTest, Transaction_B13_TooManyNodesAtTheEndIsEnospcNotEagain) {
+TEST_F(LimitsTest, Transaction_B13_ExceedingNodeQuotaAtCommitIsEnospcNotEagain) {
   limits_.most_nodes = 3;
   Branch first(1, head_, guest_);
   Branch second(2, head_, guest_);
@@ -237,7 +239,7 @@ TEST_F(LimitsTest, Transaction_B13_TooManyNodesAtTheEndIsEnospcNotEagain) {
   expect_recount();
 }
 
-TEST_F(LimitsTest, Transaction_B13_WithoutACreationBeingAboveTheLimitDoesNotMatter) {
+TEST_F(LimitsTest, Transaction_B13_OverQuotaGuestCanCommitWithoutCreatingNodes) {
   EXPECT_EQ(guest(kWrite, "/g/a"), std::nullopt);
   EXPECT_EQ(guest(kWrite, "/g/b"), std::nullopt);
   limits_.most_nodes = 1;
@@ -247,7 +249,7 @@ TEST_F(LimitsTest, Transaction_B13_WithoutACreationBeingAboveTheLimitDoesNotMatt
   EXPECT_EQ(end(branch).kind, Decision::Kind::kCommit);
 }
 
-TEST_F(LimitsTest, Transaction_B13_MergedChildrenOverTheNodeSizeAreEnospc) {
+TEST_F(LimitsTest, Transaction_B13_MergeExceedingNodeSizeIsEnospc) {
   limits_.size = 64;
   Branch branch(1, head_, guest_);
   EXPECT_TRUE(in(branch, kWrite, "/g/" + std::string(20, 'x')).ok);
@@ -260,9 +262,9 @@ TEST_F(LimitsTest, Transaction_B13_MergedChildrenOverTheNodeSizeAreEnospc) {
   EXPECT_EQ(refused.error, Error::kNospc);
 }
 
-TEST_F(LimitsTest, Transaction_B13_AMergedChainIsMeasuredNodeByNodeAndCountedOnce) {
+TEST_F(LimitsTest, Transaction_B13_MergeChecksAndCountsEachImplicitNodeOnce) {
   limits_.size = 16 + 8 + 40;
-  limits_.most_nodes = 6;  // with /g
+  limits_.most_nodes = 6;  // including /g
   Branch fits(1, head_, guest_);
   EXPECT_TRUE(in(fits, kWrite, "/g/a/b/c", std::string(40, 'v')).ok);
   Branch parent_too_large(2, head_, guest_);
@@ -270,7 +272,7 @@ TEST_F(LimitsTest, Transaction_B13_AMergedChainIsMeasuredNodeByNodeAndCountedOnc
   Branch too_many(3, head_, guest_);
   EXPECT_TRUE(in(too_many, kWrite, "/g/e/f/h").ok);
   as_dom0(kWrite, "/elsewhere");
-  EXPECT_EQ(end(too_many).kind, Decision::Kind::kCommit);  // alone it would fit
+  EXPECT_EQ(end(too_many).kind, Decision::Kind::kCommit);  // fits without the other two
   const Decision decision = end(fits);
   ASSERT_EQ(decision.kind, Decision::Kind::kCommit);
   fits.release_trees();
@@ -280,18 +282,18 @@ TEST_F(LimitsTest, Transaction_B13_AMergedChainIsMeasuredNodeByNodeAndCountedOnc
   const Decision refused = end(too_many);
   EXPECT_EQ(refused.kind, Decision::Kind::kRefused);
   EXPECT_EQ(refused.error, Error::kNospc);
-  limits_.size = 16 + 8 + 10;  // /g/d takes 16 + 8 + 11
+  limits_.size = 16 + 8 + 10;  // /g/d needs 16 + 8 + 11
   EXPECT_EQ(end(parent_too_large).error, Error::kNospc);
 }
 
-TEST_F(LimitsTest, Transaction_RefusedByALimitIsNoConflictLaterAndChangesNothing) {
+TEST_F(LimitsTest, Transaction_DeniedRequestHasNoEffectAndCausesNoConflict) {
   limits_.most_nodes = 2;
   Branch branch(1, head_, guest_);
   EXPECT_TRUE(in(branch, kWrite, "/g/a").ok);
   EXPECT_EQ(in(branch, kWrite, "/g/b").error, Error::kNospc);
-  limits_.most_nodes = 100;  // a replay would now find room
+  limits_.most_nodes = 100;  // the denied write would now succeed on replay
   as_dom0(kWrite, "/g/other");
-  set_owner("/g", kGuest);  // facts changed: the replay decides
+  set_owner("/g", kGuest);  // changing the permissions of /g forces a replay
   as_dom0(OperationKind::kSetPerms, "/g", {},
           list({{.domid = 5, .incarnation = 7}, {.domid = 9, .access = Access::kRead}}));
   const Decision decision = end(branch);
@@ -300,7 +302,7 @@ TEST_F(LimitsTest, Transaction_RefusedByALimitIsNoConflictLaterAndChangesNothing
   EXPECT_EQ(decision.changes[0].path, "/g/a");
 }
 
-TEST_F(LimitsTest, Transaction_ConflictStaysEagainEvenIfALimitIsHitToo) {
+TEST_F(LimitsTest, Transaction_ConflictTakesPrecedenceOverQuota) {
   as_dom0(kWrite, "/g/seen", "1");
   set_owner("/g/seen", kGuest);
   Branch branch(1, head_, guest_);
@@ -311,25 +313,25 @@ TEST_F(LimitsTest, Transaction_ConflictStaysEagainEvenIfALimitIsHitToo) {
   EXPECT_EQ(end(branch).kind, Decision::Kind::kConflict);
 }
 
-TEST_F(LimitsTest, Transaction_G6_ItsLogIsChargedAndEndsAtTheMemoryLimit) {
+TEST_F(LimitsTest, Transaction_G6_LogCountsTowardsMemoryQuota) {
   Branch branch(1, head_, guest_);
   EXPECT_TRUE(in(branch, kWrite, "/g/a", std::string(1000, 'x')).ok);
   const std::size_t charged = branch.log_bytes();
   EXPECT_GE(charged, 1000U + 16 + 8 + 4 + 2);
   limits_.used = charged;
   limits_.memory = charged + 50;
-  EXPECT_EQ(in(branch, kRead, "/g/a").error, Error::kNomem);  // even asking costs
+  EXPECT_EQ(in(branch, kRead, "/g/a").error, Error::kNomem);  // reads are logged too
   EXPECT_EQ(branch.log_bytes(), charged);
   limits_.memory = charged + sizeof(LoggedOperation) + 4;
   EXPECT_TRUE(in(branch, kRead, "/g/a").ok);
   EXPECT_EQ(branch.log_bytes(), limits_.memory);
   limits_.used = branch.log_bytes();
   limits_.memory = limits_.used + sizeof(LoggedOperation) + 4;
-  EXPECT_EQ(in(branch, kWrite, "/g/b").error, Error::kNomem);  // the node has no room
+  EXPECT_EQ(in(branch, kWrite, "/g/b").error, Error::kNomem);  // no memory left for the node
   EXPECT_EQ(end(branch).changes.size(), 1U);
 }
 
-TEST_F(LimitsTest, Transaction_AMovedBaseKeepsTheCount) {
+TEST_F(LimitsTest, Transaction_RebasePreservesPendingNodeCount) {
   limits_.most_nodes = 4;
   Branch branch(1, head_, guest_);
   EXPECT_TRUE(in(branch, kWrite, "/g/a").ok);
@@ -340,9 +342,9 @@ TEST_F(LimitsTest, Transaction_AMovedBaseKeepsTheCount) {
   EXPECT_EQ(in(branch, kWrite, "/g/d").error, Error::kNospc);
 }
 
-// Bug: in a transaction nobody asked whether the owner of a node, another than the caller, has
-// memory for what is written into it.
-TEST_F(LimitsTest, Bug_G6_TheMemoryOfOthersIsCheckedWhenATransactionEnds) {
+// Regression test: transactions did not check the memory quota of a node's owner if the owner was
+// not the caller.
+TEST_F(LimitsTest, Bug_G6_CommitChecksMemoryQuotaOfOtherOwners) {
   const std::string value(100, 'x');
   as_dom0(kWrite, "/theirs", "short");
   ASSERT_TRUE(as_dom0(OperationKind::kSetPerms, "/theirs", {},
@@ -358,7 +360,7 @@ TEST_F(LimitsTest, Bug_G6_TheMemoryOfOthersIsCheckedWhenATransactionEnds) {
   EXPECT_TRUE(in(merged, kWrite, "/theirs", value).ok);
   EXPECT_TRUE(in(less, kWrite, "/theirs", value).ok);
   EXPECT_TRUE(in(less, kWrite, "/theirs", "s").ok);
-  EXPECT_EQ(end(less).kind, Decision::Kind::kCommit) << "G4";
+  EXPECT_EQ(end(less).kind, Decision::Kind::kCommit) << "shrinking a value is always allowed (G4)";
   EXPECT_EQ(end(here).kind, Decision::Kind::kRefused);
   EXPECT_EQ(end(here).error, Error::kNomem);
   as_dom0(kWrite, "/elsewhere");
@@ -370,7 +372,7 @@ TEST_F(LimitsTest, Bug_G6_TheMemoryOfOthersIsCheckedWhenATransactionEnds) {
   EXPECT_EQ(end(merged).kind, Decision::Kind::kCommit);
 }
 
-TEST_F(LimitsTest, Zero_G1_IsUnlimited) {
+TEST_F(LimitsTest, Zero_G1_MeansUnlimited) {
   Branch branch(1, head_, guest_);
   for (int i = 0; i < 2000; ++i) {
     ASSERT_TRUE(in(branch, kWrite, "/g/n" + std::to_string(i), std::string(3000, 'x')).ok);

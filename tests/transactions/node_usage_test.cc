@@ -1,4 +1,4 @@
-// Counts that follow random changes are held against a full recount (G10, J5).
+// Checks incrementally updated usage against a full recount after random changes (G10, J5).
 #include "transactions/node_usage.hh"
 
 #include <gtest/gtest.h>
@@ -22,7 +22,7 @@ std::string path_of(std::uint32_t bits) {
   return path.empty() ? "/" : path;
 }
 
-RC_GTEST_PROP(NodeUsageModel, G10_CountsEqualARecountAfterAnyChanges, ()) {
+RC_GTEST_PROP(NodeUsageModel, G10_UsageMatchesRecountAfterRandomChanges, ()) {
   store::PermTable table;
   store::TreeStats stats;
   const auto list = [&](DomId owner, Incarnation life, std::size_t more) {
@@ -69,7 +69,7 @@ RC_GTEST_PROP(NodeUsageModel, G10_CountsEqualARecountAfterAnyChanges, ()) {
   RC_ASSERT(again.shares() == usage.shares());
 }
 
-TEST(NodeUsage, G3_G6_TheFormulaOfOneNode) {
+TEST(NodeUsage, G3_G6_ComputesSizeOfSingleNode) {
   store::PermTable table;
   store::TreeStats stats;
   const std::vector<PermEntry> two(2, PermEntry{.domid = 3});
@@ -93,7 +93,7 @@ TEST(NodeUsage, G3_G6_TheFormulaOfOneNode) {
   EXPECT_EQ(node_size(*tree.find("/dir")), 16U + 2 * 8 + 3 + 6);
 }
 
-TEST(NodeUsage, AChangeThatDoesNotFitCountsNothing) {
+TEST(NodeUsage, IgnoresInapplicableChanges) {
   store::PermTable table;
   store::TreeStats stats;
   const std::vector<PermEntry> one(1);

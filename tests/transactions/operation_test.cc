@@ -15,7 +15,7 @@ using namespace std::string_literals;
 using protocol::Access;
 using protocol::PermEntry;
 
-/// A small tree, and requests written in one line.
+/// Provides a tree and helpers that run one request per call.
 class OperationTest : public ::testing::Test {
  protected:
   OperationTest()
@@ -59,14 +59,14 @@ class OperationTest : public ::testing::Test {
   std::string scratch_, path_, value_;
 };
 
-TEST_F(OperationTest, Write_B2_CreatesMissingAncestorsEmpty) {
+TEST_F(OperationTest, Write_B2_CreatesMissingAncestorsWithEmptyValues) {
   EXPECT_EQ(run(Caller{}, OperationKind::kWrite, "/a/b/c", "v"), kOk);
   EXPECT_EQ(run(Caller{}, OperationKind::kRead, "/a/b"), "");
   EXPECT_EQ(run(Caller{}, OperationKind::kRead, "/a/b/c"), "v");
   EXPECT_EQ(run(Caller{}, OperationKind::kDirectory, "/a"), "b\0"s);
 }
 
-TEST_F(OperationTest, Write_B2_PrivilegedMayWriteTheRoot) {
+TEST_F(OperationTest, Write_B2_PrivilegedCallerMayWriteRoot) {
   EXPECT_EQ(run(Caller{}, OperationKind::kWrite, "/", "x"), kOk);
   EXPECT_EQ(run(Caller{}, OperationKind::kRead, "/"), "x");
 }
@@ -80,7 +80,7 @@ TEST_F(OperationTest, Write_C10_CreatorBecomesOwnerOnlyIfUnprivileged) {
   EXPECT_EQ(perms("/g/m"), "r5\0w9\0"s);
 }
 
-TEST_F(OperationTest, Write_C12_AStubDomainOwnsWhatItCreates) {
+TEST_F(OperationTest, Write_C12_StubDomainOwnsNodesItCreates) {
   (void)run(Caller{}, OperationKind::kMkdir, "/t");
   give("/t", {{.domid = 5}});
   Caller stub = guest(6);
@@ -91,7 +91,7 @@ TEST_F(OperationTest, Write_C12_AStubDomainOwnsWhatItCreates) {
             kOk);
 }
 
-TEST_F(OperationTest, Mkdir_B3_ExistingNodeNeedsTheRightToWrite) {
+TEST_F(OperationTest, Mkdir_B3_ExistingNodeRequiresWritePermission) {
   (void)run(Caller{}, OperationKind::kWrite, "/a", "v");
   EXPECT_EQ(run(Caller{}, OperationKind::kMkdir, "/a"), kOk);
   EXPECT_TRUE(changes_.empty());
@@ -99,7 +99,7 @@ TEST_F(OperationTest, Mkdir_B3_ExistingNodeNeedsTheRightToWrite) {
   EXPECT_EQ(run(Caller{}, OperationKind::kRead, "/a"), "v");
 }
 
-TEST_F(OperationTest, Rm_B4_MissingNodes) {
+TEST_F(OperationTest, Rm_B4_MissingNodeSucceedsOnlyIfParentIsWritable) {
   (void)run(Caller{}, OperationKind::kMkdir, "/a");
   EXPECT_EQ(run(Caller{}, OperationKind::kRm, "/a/b"), kOk);
   EXPECT_TRUE(changes_.empty());
@@ -108,19 +108,19 @@ TEST_F(OperationTest, Rm_B4_MissingNodes) {
   EXPECT_EQ(run(guest(5), OperationKind::kRm, "/a/b/c"), "EACCES");
 }
 
-TEST_F(OperationTest, Rm_B4_RootIsEinvalAfterThePermissionCheck) {
+TEST_F(OperationTest, Rm_B4_RootIsEinvalAfterPermissionCheck) {
   EXPECT_EQ(run(Caller{}, OperationKind::kRm, "/"), "EINVAL");
   EXPECT_EQ(run(guest(5), OperationKind::kRm, "/"), "EACCES");
 }
 
-TEST_F(OperationTest, Rm_B4_NeedsNoRightOnParentOrChildren) {
+TEST_F(OperationTest, Rm_B4_RequiresNoPermissionOnParentOrChildren) {
   (void)run(Caller{}, OperationKind::kWrite, "/a/b/c", "");
   give("/a/b", {{.domid = 5}});
   EXPECT_EQ(run(guest(5), OperationKind::kRm, "/a/b"), kOk);
   EXPECT_EQ(run(Caller{}, OperationKind::kDirectory, "/a"), "");
 }
 
-TEST_F(OperationTest, Directory_B5_CreationOrderWithoutGaps) {
+TEST_F(OperationTest, Directory_B5_ListsChildrenInCreationOrder) {
   for (const char* name : {"/d/z", "/d/a", "/d/m"}) {
     (void)run(Caller{}, OperationKind::kMkdir, name);
   }
@@ -137,7 +137,7 @@ TEST_F(OperationTest, Directory_B5_MoreThan4096BytesIsE2big) {
   EXPECT_EQ(run(Caller{}, OperationKind::kDirectory, "/big"), "E2BIG");
 }
 
-TEST_F(OperationTest, DirectoryPart_B6_WholeNamesUntilTheMarkOfTheEnd) {
+TEST_F(OperationTest, DirectoryPart_B6_ReturnsCompleteNamesAndEndMarker) {
   std::string all;
   for (int i = 0; i < 420; ++i) {
     const std::string name = "child" + std::to_string(1000 + i);
@@ -160,7 +160,7 @@ TEST_F(OperationTest, DirectoryPart_B6_WholeNamesUntilTheMarkOfTheEnd) {
   EXPECT_EQ(beyond.substr(beyond.find('\0')), "\0\0"s);
 }
 
-TEST_F(OperationTest, SetPerms_B8_OnlyTheOwnerAndNeverANewOwner) {
+TEST_F(OperationTest, SetPerms_B8_RequiresOwnershipAndGuestCannotChangeOwner) {
   (void)run(Caller{}, OperationKind::kMkdir, "/o");
   give("/o", {{.domid = 5, .access = Access::kBoth}});
   EXPECT_EQ(run(guest(6), OperationKind::kSetPerms, "/o", {}, {{.domid = 6}}), "EACCES");
@@ -171,7 +171,7 @@ TEST_F(OperationTest, SetPerms_B8_OnlyTheOwnerAndNeverANewOwner) {
   EXPECT_EQ(run(Caller{}, OperationKind::kSetPerms, "@releaseDomain", {}, {{.domid = 0}}), kOk);
 }
 
-TEST_F(OperationTest, Errors_C14_TheTruthOnlyForWhoMayKnowIt) {
+TEST_F(OperationTest, Errors_C14_EnoentRequiresAccessToNearestAncestor) {
   (void)run(Caller{}, OperationKind::kMkdir, "/secret");
   (void)run(Caller{}, OperationKind::kMkdir, "/open");
   give("/open", {{.domid = 0, .access = Access::kRead}});
@@ -184,7 +184,7 @@ TEST_F(OperationTest, Errors_C14_TheTruthOnlyForWhoMayKnowIt) {
   EXPECT_EQ(run(Caller{}, OperationKind::kRead, "/nowhere/x"), "ENOENT");
 }
 
-TEST_F(OperationTest, Read_C15_NoRightOnAncestorsIsNeeded) {
+TEST_F(OperationTest, Read_C15_RequiresNoPermissionOnAncestors) {
   (void)run(Caller{}, OperationKind::kWrite, "/secret/readable", "v");
   give("/secret/readable", {{.domid = 0}, {.domid = 5, .access = Access::kRead}});
   EXPECT_EQ(run(guest(5), OperationKind::kRead, "/secret/readable"), "v");

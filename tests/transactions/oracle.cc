@@ -15,7 +15,7 @@ std::string parent_of(const std::string& path) {
   return slash == 0 ? "/" : path.substr(0, slash);
 }
 
-/// C9 once more, from its text.
+/// An independent implementation of conformance rule C9, written from the specification.
 int rights(const Caller& caller, const std::vector<protocol::PermEntry>& perms) {
   if (caller.privileged) return kMayRead | kMayWrite | kOwner;
   const auto is = [](const protocol::PermEntry& entry, DomId id, Incarnation life) {
@@ -133,7 +133,7 @@ OracleAnswer OracleTree::look(const Caller& caller, const OracleRequest& request
   for (const auto& child : node.children) names += child + '\0';
   if (request.kind == OperationKind::kDirectory) return "=" + names;
   names.erase(0, static_cast<std::size_t>(std::min<std::uint64_t>(request.offset, names.size())));
-  return "=" + names + '\0';  // the test's directories fit one part
+  return "=" + names + '\0';  // test directories always fit in one part
 }
 
 OracleAnswer OracleTree::run(const Caller& caller, const OracleRequest& request, bool& wrote) {

@@ -1,6 +1,5 @@
-// A second, naive implementation of the store requests: whole copies of maps of
-// strings, no sharing, nothing clever. What it says is the truth the tests hold transactions/
-// against.
+// A deliberately naive reference implementation of the store requests, which the tests use as an
+// oracle for transactions/. A tree is a map of strings, and a snapshot is a full copy.
 #pragma once
 
 #include <map>
@@ -18,12 +17,12 @@ namespace vxs::transactions::test {
 struct OracleNode {
   std::string value;
   std::vector<protocol::PermEntry> perms;
-  std::vector<std::string> children;  ///< in order of creation
+  std::vector<std::string> children;  ///< in creation order
 
   friend bool operator==(const OracleNode&, const OracleNode&) = default;
 };
 
-/// A request in plain values.
+/// A request that owns its strings.
 struct OracleRequest {
   OperationKind kind = OperationKind::kRead;
   std::string path;
@@ -32,7 +31,8 @@ struct OracleRequest {
   std::uint64_t offset = 0;
 };
 
-/// "EACCES" and so on, or "=" and the payload (DIRECTORY_PART: the names only).
+/// An error name such as "EACCES", or "=" followed by the payload. For DIRECTORY_PART, the payload
+/// contains only the names.
 using OracleAnswer = std::string;
 
 class OracleTree {
@@ -40,7 +40,8 @@ class OracleTree {
   OracleTree(std::vector<protocol::PermEntry> root, std::vector<protocol::PermEntry> introduce,
              std::vector<protocol::PermEntry> release);
 
-  /// Answers and applies. `wrote` becomes true if the tree changed.
+  /// Executes a request and returns its reply. Sets `wrote` to true if the request modified the
+  /// tree.
   OracleAnswer run(const Caller& caller, const OracleRequest& request, bool& wrote);
 
   friend bool operator==(const OracleTree&, const OracleTree&) = default;
@@ -58,10 +59,10 @@ class OracleTree {
   std::map<std::string, OracleNode> nodes_;
 };
 
-/// The same answer in the oracle's words.
+/// Converts a reply from the real implementation to the oracle's format.
 [[nodiscard]] OracleAnswer in_oracle_words(OperationKind kind, const Answer& answer);
 
-/// Is the real tree what the oracle says? Child order included.
+/// Returns true if `tree` has the same contents as `oracle`, including the order of children.
 [[nodiscard]] bool same_content(const store::Tree& tree, const OracleTree& oracle);
 
 }  // namespace vxs::transactions::test

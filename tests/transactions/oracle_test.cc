@@ -1,6 +1,7 @@
-// Both directions: every committed history equals the serial one in commit order, and no
-// transaction is refused whose replay answers the same. VXS_ORACLE_STEPS sets the number of random
-// steps (default: the short form of CI).
+// Compares transactions with the oracle on random histories. Checks that every committed history
+// equals its serial execution in commit order, and that a transaction never conflicts if its replay
+// produces the same replies. VXS_ORACLE_STEPS sets the number of random steps; the default is a
+// short run for CI.
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 
@@ -22,17 +23,17 @@ using protocol::PermEntry;
 constexpr std::size_t kSlots = 5;
 constexpr int kMeanSteps = 250;
 
-/// One open transaction on both sides.
+/// The state of one open transaction in both the real implementation and the oracle.
 struct Slot {
   std::unique_ptr<Branch> branch;
   Caller caller;
-  OracleTree view;  ///< the base with the log run on it
+  OracleTree view;  ///< the base with `log` applied
   std::vector<OracleRequest> log;
   std::vector<OracleAnswer> answers;
   Seq base_seq = 0;
   bool wrote = false;
   bool doomed = false;
-  std::optional<std::pair<OracleTree, Seq>> target{};  ///< of a move that is under way
+  std::optional<std::pair<OracleTree, Seq>> target{};  ///< the target of a rebase in progress
 };
 
 class World {
@@ -110,7 +111,8 @@ class World {
     slot.answers.push_back(expected);
   }
 
-  /// Runs a log on a copy of a version: the new view, and whether all answers are the same.
+  /// Replays the slot's log on a copy of a tree. Returns the resulting tree and whether all replies
+  /// were unchanged.
   static std::pair<OracleTree, bool> replayed(const Slot& slot, OracleTree view, bool& wrote) {
     bool same = true;
     for (std::size_t i = 0; i < slot.log.size(); ++i) {
@@ -119,7 +121,8 @@ class World {
     return {std::move(view), same};
   }
 
-  /// `steps`: of a portion; 0: all at once. Between portions the branch is used, and others write.
+  /// Performs one batch of a rebase. `steps` is the work budget, or 0 for unlimited. Between
+  /// batches, the branch remains in use and other clients commit.
   void rebase(std::optional<Slot>& slot, std::size_t steps) {
     if (!slot || (!slot->target && slot->base_seq == seq_)) return;
     if (!slot->target) slot->target.emplace(oracle_, seq_);
@@ -127,7 +130,7 @@ class World {
     bool wrote = false;
     auto [view, same] = replayed(*slot, slot->target->first, wrote);
     if (slot->branch->is_moving()) {
-      // It is doomed as soon as it is known.
+      // The branch may be doomed before the rebase finishes, as soon as a conflict is found.
       if (!slot->branch->doomed()) return;
       RC_ASSERT(slot->doomed || !same);
       slot->doomed = true;
@@ -184,7 +187,7 @@ constexpr std::size_t kSteps = 100'000;
 constexpr std::size_t kSteps = 1'000'000;
 #endif
 
-TEST(Oracle, Transactions_Design4_CommitExactlyWhenTheReplayAnswersTheSame) {
+TEST(Oracle, Transactions_Design4_CommitsIfAndOnlyIfReplayGivesSameReplies) {
   const char* text = std::getenv("VXS_ORACLE_STEPS");
   const std::size_t steps = text != nullptr ? std::strtoull(text, nullptr, 10) : kSteps;
   const auto cases = static_cast<int>(steps / kMeanSteps);

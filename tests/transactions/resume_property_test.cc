@@ -1,6 +1,6 @@
-// Any history: a branch that is resumed from its log now and then answers and decides as its twin
-// in a process that lives. VXS_ORACLE_STEPS sets the number of random steps (default: the short
-// form of CI).
+// Checks on random histories that a branch which is repeatedly resumed from its log gives the same
+// replies and outcome as a branch in a process that never restarts. VXS_ORACLE_STEPS sets the
+// number of random steps; the default is a short run for CI.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -22,8 +22,8 @@ using protocol::PermEntry;
 
 constexpr int kMeanSteps = 80;
 
-/// One transaction twice: as it goes on in a process that lives, and as it comes back in one that
-/// died, now and then.
+/// Runs one transaction on two branches. The original branch is never interrupted, and the resumed
+/// branch is rebuilt from the log at each simulated restart.
 class Twins {
  public:
   explicit Twins(const Step& choice) : head_(stats_, table_, initial(), 0) {
@@ -95,8 +95,8 @@ class Twins {
     return {stats_, perms, perms, perms};
   }
   SomeLimits* limits(SomeLimits& limits) { return caller_.privileged ? nullptr : &limits; }
-  /// The one that came back may be alive where the other was doomed in between, by an answer that
-  /// is true again.
+  /// Returns true if both or neither of the branches are doomed. They can differ if a change doomed
+  /// the original branch and was reverted before the restart.
   bool same_fate() const { return stays_->doomed() == comes_back_->doomed(); }
 
   void direct(const Step& step) {
@@ -124,7 +124,7 @@ class Twins {
   }
 
   void rebase(const Step& step) {
-    // Only the living one is moved by its process; both, where both live.
+    // Rebase both branches, or only the original if there has been no restart yet.
     if (comes_back_ == nullptr && step[2] % 2 == 0) return;
     stays_->rebase(head_);
     if (comes_back_) comes_back_->rebase(head_);
@@ -135,7 +135,7 @@ class Twins {
     const bool was_doomed = stays_->doomed();
     early_ = early_ || was_doomed;
     stays_->rebase(head_);
-    const std::string log = log_;  // bytes of the next process
+    const std::string log = log_;  // the new process has its own copy of the log
     const auto open = read_branch_log(log, table_);
     RC_ASSERT(open.has_value());
     RC_ASSERT(open->size() == 1U);
@@ -159,12 +159,13 @@ class Twins {
   SomeLimits here_, there_;
   std::unique_ptr<Branch> stays_;
   std::unique_ptr<Branch> comes_back_;
-  bool early_ = false;  ///< doomed before the one that came back could see why
+  /// the original was doomed before a restart, so the conflict causes may differ
+  bool early_ = false;
   std::string log_;
   std::string scratch_;
 };
 
-TEST(ResumeProperty, Design6_AResumedBranchAnswersAndDecidesAsOneThatWasRebased) {
+TEST(ResumeProperty, Design6_ResumedBranchBehavesLikeRebasedBranch) {
   const char* asked = std::getenv("VXS_ORACLE_STEPS");
   const std::size_t steps = asked != nullptr ? std::strtoull(asked, nullptr, 10) : 40'000;
   const auto cases = static_cast<int>(steps / kMeanSteps);
@@ -175,8 +176,10 @@ TEST(ResumeProperty, Design6_AResumedBranchAnswersAndDecidesAsOneThatWasRebased)
     twins.finish();
   });
   EXPECT_EQ(report, "");
-  std::printf("%d cases: %zu committed, %zu doomed by a restart, %zu refused, %zu revived\n", cases,
-              Twins::committed, Twins::conflicts, Twins::refused, Twins::revived);
+  std::printf(
+      "%d cases: %zu committed, %zu doomed by a restart, %zu denied by a quota, %zu no longer "
+      "doomed\n",
+      cases, Twins::committed, Twins::conflicts, Twins::refused, Twins::revived);
   EXPECT_GT(Twins::committed, 0U);
   EXPECT_GT(Twins::conflicts, 0U);
   EXPECT_GT(Twins::refused, 0U);

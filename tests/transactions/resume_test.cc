@@ -1,6 +1,6 @@
-// A branch that outlives its process: resumed from its log at a later head, it behaves as if it had
-// been there all the time and was moved to that head by rebase(). Of any history:
-// resume_property_test.cc.
+// Tests Branch::resume(). A branch that is resumed from its log on a later head must behave as if
+// it had stayed open and been rebased onto that head. resume_property_test.cc checks the same
+// property on random histories.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -21,8 +21,8 @@ namespace {
 using protocol::Error;
 using protocol::PermEntry;
 
-/// A store that dies and comes back: head, branch and log, where the log is all that is left of
-/// the branch.
+/// Provides a head, a branch and its log. After a simulated restart, the branch is rebuilt from the
+/// log alone.
 class ResumeTest : public testing::Test {
  protected:
   ResumeTest() { begin(Caller{}); }
@@ -52,7 +52,7 @@ class ResumeTest : public testing::Test {
       ASSERT_TRUE(head_->commit(changes, head_->seq() + 1, 0));
     }
   }
-  /// The process dies; in the next one nothing is where it was, and the tree is read from disk.
+  /// Simulates a restart. The tree is rebuilt in new memory, as if it had been loaded from disk.
   void restart() {
     branch_.reset();
     auto next = std::make_unique<World>();
@@ -110,7 +110,7 @@ constexpr auto kRm = OperationKind::kRm;
 constexpr auto kDirectory = OperationKind::kDirectory;
 constexpr auto kDirectoryPart = OperationKind::kDirectoryPart;
 
-TEST_F(ResumeTest, WhatItReadAndWroteIsThereAgainAndCommits) {
+TEST_F(ResumeTest, RestoresReadsAndWritesAndCommits) {
   outside(kWrite, "/a", "old");
   begin({});
   EXPECT_EQ(text(in(kRead, "/a")), "=old");
@@ -130,7 +130,7 @@ TEST_F(ResumeTest, WhatItReadAndWroteIsThereAgainAndCommits) {
   EXPECT_EQ(value("/b/d"), "more");
 }
 
-TEST_F(ResumeTest, WhatOnlyStartedIsThereAgain) {
+TEST_F(ResumeTest, RestoresEmptyTransaction) {
   restart();
   EXPECT_FALSE(branch_->wrote());
   EXPECT_TRUE(in(kWrite, "/a", "x").ok);
@@ -138,7 +138,7 @@ TEST_F(ResumeTest, WhatOnlyStartedIsThereAgain) {
   EXPECT_EQ(value("/a"), "x");
 }
 
-TEST_F(ResumeTest, AnotherAnswerDoomsItAndNamesTheFirstThatDiffers) {
+TEST_F(ResumeTest, ChangedReplyDoomsBranchAndReportsFirstMismatch) {
   outside(kWrite, "/a", "1");
   outside(kWrite, "/b", "1");
   begin({});
@@ -150,7 +150,7 @@ TEST_F(ResumeTest, AnotherAnswerDoomsItAndNamesTheFirstThatDiffers) {
   outside(kMkdir, "/new");
   restart();
   EXPECT_TRUE(branch_->doomed());
-  // It goes on from the head plus what it wrote.
+  // The branch now sees the head with its own writes applied.
   EXPECT_EQ(text(in(kRead, "/a")), "=2");
   EXPECT_EQ(text(in(kRead, "/mine")), "=m");
   EXPECT_TRUE(in(kWrite, "/mine/too", "t").ok);
@@ -158,16 +158,17 @@ TEST_F(ResumeTest, AnotherAnswerDoomsItAndNamesTheFirstThatDiffers) {
   ASSERT_EQ(decision.kind, Decision::Kind::kConflict);
   EXPECT_EQ(decision.conflict->path, "/a");
   EXPECT_EQ(decision.conflict->request, kRead);
-  EXPECT_EQ(decision.conflict->blocking_seq, 0U) << "it was in another process";
+  EXPECT_EQ(decision.conflict->blocking_seq, 0U)
+      << "the conflicting commit was made before the restart";
   EXPECT_EQ(decision.conflict->blocking_domid, kDomIdInvalid);
-  // What history shows as the branch that failed fits its base.
+  // The changes that the history records for the failed transaction are relative to its base.
   EXPECT_EQ(decision.base_seq, head_->seq());
   ASSERT_EQ(decision.changes.size(), 1U);
   EXPECT_EQ(decision.changes.front().path, "/mine");
   EXPECT_EQ(value("/mine"), "missing");
 }
 
-TEST_F(ResumeTest, ItStaysDoomedOverAnotherRestartAndKeepsWhatItWroteWhileDoomed) {
+TEST_F(ResumeTest, DoomedStateAndLaterWritesSurviveSecondRestart) {
   outside(kWrite, "/a", "1");
   begin({});
   (void)in(kRead, "/a");
@@ -185,8 +186,8 @@ TEST_F(ResumeTest, ItStaysDoomedOverAnotherRestartAndKeepsWhatItWroteWhileDoomed
   EXPECT_EQ(end().kind, Decision::Kind::kConflict);
 }
 
-TEST_F(ResumeTest, B6_APartsGenerationIsNotItsAnswerAndALongerOneMovesNoBorder) {
-  // Names that fill a part to the last byte with a generation of one digit.
+TEST_F(ResumeTest, B6_LongerGenerationDoesNotChangeDirectoryPartReply) {
+  // Create names that fill a DIRECTORY_PART reply exactly when the generation has one digit.
   const std::size_t room = kMaxReply - 2 - 1;
   std::string name(200, 'n');
   for (std::size_t left = room; left > 0;) {
@@ -205,7 +206,8 @@ TEST_F(ResumeTest, B6_APartsGenerationIsNotItsAnswerAndALongerOneMovesNoBorder) 
   ASSERT_TRUE(part.ok);
   EXPECT_EQ(part.generation_length, 2U);
   EXPECT_EQ(part.data.size(), kMaxReply);
-  // Another child comes and goes: the same names, a generation of four digits.
+  // Create and remove another child. The names are unchanged, but the generation now has four
+  // digits.
   for (Seq seq : {Seq{1000}, Seq{1001}}) {
     std::vector<store::Change> changes;
     const Operation change{
@@ -217,21 +219,21 @@ TEST_F(ResumeTest, B6_APartsGenerationIsNotItsAnswerAndALongerOneMovesNoBorder) 
   EXPECT_FALSE(branch_->doomed());
 }
 
-TEST_F(ResumeTest, WithAnotherKeyNothingIsRecognized) {
+TEST_F(ResumeTest, DifferentHashKeyDoomsBranch) {
   (void)in(kRead, "/");
   const auto open = read_branch_log(log_, world_->table);
   ASSERT_TRUE(open.has_value());
   EXPECT_TRUE(Branch::resume(*head_, caller_, kId, open->front().entries, HashKey{})->doomed());
 }
 
-TEST_F(ResumeTest, WithoutALogNothingIsSaid) {
+TEST_F(ResumeTest, ProducesNoEntriesWhenLoggingIsDisabled) {
   Branch plain(kId, *head_, Caller{});
   (void)plain.execute(world_->table,
                       Operation{.kind = kRead, .path = "/", .value = {}, .perms = {}}, scratch_);
   EXPECT_EQ(plain.last_entry(), nullptr);
 }
 
-// --- of a guest with limits --------------------------------------------------------
+// --- Guests with quotas ---
 
 class ResumeLimitsTest : public ResumeTest {
  protected:
@@ -251,7 +253,7 @@ class ResumeLimitsTest : public ResumeTest {
   SomeLimits owned_;
 };
 
-TEST_F(ResumeLimitsTest, E10_ARefusedOperationStaysUndoneAndCausesNoConflict) {
+TEST_F(ResumeLimitsTest, E10_DeniedOperationIsNotAppliedAndCausesNoConflict) {
   owned_.most_nodes = 2;
   EXPECT_TRUE(in(kWrite, "/g/a", "x").ok);
   EXPECT_EQ(text(in(kWrite, "/g/b", "x")), "ENOSPC");
@@ -259,13 +261,14 @@ TEST_F(ResumeLimitsTest, E10_ARefusedOperationStaysUndoneAndCausesNoConflict) {
   restart();
   EXPECT_FALSE(branch_->doomed());
   EXPECT_EQ(text(in(kRead, "/g/b")), "ENOENT");
-  EXPECT_EQ(text(in(kWrite, "/g/c", "x")), "ENOSPC") << "what it made before counts";
+  EXPECT_EQ(text(in(kWrite, "/g/c", "x")), "ENOSPC")
+      << "nodes created before the restart must count";
   EXPECT_EQ(end().kind, Decision::Kind::kCommit);
   EXPECT_EQ(value("/g/a"), "x");
   EXPECT_EQ(value("/g/b"), "missing");
 }
 
-TEST_F(ResumeLimitsTest, ARefusedOperationWhoseAnswerWithoutLimitsDiffersIsAConflict) {
+TEST_F(ResumeLimitsTest, DeniedOperationConflictsIfReplyWithoutQuotasChanges) {
   owned_.size = 100;
   EXPECT_EQ(text(in(kWrite, "/g", std::string(200, 'v'))), "ENOSPC");
   EXPECT_TRUE(in(kWrite, "/g/a", "x").ok);
@@ -274,7 +277,7 @@ TEST_F(ResumeLimitsTest, ARefusedOperationWhoseAnswerWithoutLimitsDiffersIsAConf
   EXPECT_TRUE(branch_->doomed());
 }
 
-TEST_F(ResumeLimitsTest, E10_TouchedNodesCountOnAndAPoisonedTransactionStaysSo) {
+TEST_F(ResumeLimitsTest, E10_AccessedNodeCountAndPoisonSurviveRestart) {
   owned_.touched = 4;
   EXPECT_TRUE(in(kWrite, "/g/a", "x").ok);
   EXPECT_TRUE(in(kRm, "/g/a").ok);
@@ -290,14 +293,14 @@ TEST_F(ResumeLimitsTest, E10_TouchedNodesCountOnAndAPoisonedTransactionStaysSo) 
   EXPECT_TRUE(branch_->poisoned());
   EXPECT_EQ(branch_->touched_nodes(), 4U);
   EXPECT_EQ(text(in(kRead, "/g/e")), "ENOSPC");
-  EXPECT_EQ(branch_->last_entry(), nullptr) << "poisoned already";
-  EXPECT_TRUE(in(kRead, "/g").ok) << "touched before";
+  EXPECT_EQ(branch_->last_entry(), nullptr) << "the transaction is already poisoned";
+  EXPECT_TRUE(in(kRead, "/g").ok) << "/g was already accessed";
   const Decision decision = end();
   EXPECT_EQ(decision.kind, Decision::Kind::kRefused);
   EXPECT_EQ(decision.error, Error::kNomem);
 }
 
-TEST_F(ResumeLimitsTest, E10_ARemovalPoisonedByItsSizeIsKept) {
+TEST_F(ResumeLimitsTest, E10_PoisonFromOversizedRemovalSurvivesRestart) {
   for (const char* path : {"/g/a", "/g/a/1", "/g/a/2", "/g/a/3"}) outside(kWrite, path, "x");
   owned_.touched = 3;
   begin(caller_, &owned_);
@@ -311,7 +314,7 @@ TEST_F(ResumeLimitsTest, E10_ARemovalPoisonedByItsSizeIsKept) {
   EXPECT_EQ(text(in(kRead, "/g/a")), "=x");
 }
 
-TEST_F(ResumeLimitsTest, G6_ItsBytesAreChargedAgain) {
+TEST_F(ResumeLimitsTest, G6_MemoryChargeSurvivesRestart) {
   EXPECT_TRUE(in(kWrite, "/g/a/b", std::string(100, 'v')).ok);
   (void)in(kRead, "/g");
   const std::size_t bytes = branch_->log_bytes();

@@ -20,22 +20,22 @@ class Rights : public ::testing::Test {
   store::PermTable table_;
 };
 
-TEST_F(Rights, Permissions_C9_PrivilegedHasAll) {
+TEST_F(Rights, Permissions_C9_PrivilegedCallerHasAllRights) {
   EXPECT_EQ(of(Caller{}, {{.domid = 7, .access = Access::kNone}}), kRightAll);
 }
 
-TEST_F(Rights, Permissions_C17_OwnerHasAllWhateverTheLetter) {
+TEST_F(Rights, Permissions_C17_OwnerHasAllRightsRegardlessOfAccessLetter) {
   EXPECT_EQ(of(guest(7), {{.domid = 7, .access = Access::kNone}}), kRightAll);
 }
 
-TEST_F(Rights, Permissions_C9_TargetsOwnerRightsAreTheStubDomains) {
+TEST_F(Rights, Permissions_C9_StubDomainHasRightsOfTarget) {
   Caller stub = guest(8);
   stub.target = 7;
   EXPECT_EQ(of(stub, {{.domid = 7}}), kRightAll);
   EXPECT_EQ(of(stub, {{.domid = 0}, {.domid = 7, .access = Access::kRead}}), kRightRead);
 }
 
-TEST_F(Rights, Permissions_C9_FirstMatchWinsAndIsNoUnion) {
+TEST_F(Rights, Permissions_C9_OnlyFirstMatchingEntryApplies) {
   EXPECT_EQ(of(guest(7), {{.domid = 0},
                           {.domid = 7, .access = Access::kRead},
                           {.domid = 7, .access = Access::kWrite}}),
@@ -45,16 +45,16 @@ TEST_F(Rights, Permissions_C9_FirstMatchWinsAndIsNoUnion) {
       kRightNone);
 }
 
-TEST_F(Rights, Permissions_C9_AnyMatchesEveryGuest) {
+TEST_F(Rights, Permissions_C9_DomIdAnyMatchesEveryGuest) {
   EXPECT_EQ(of(guest(7), {{.domid = 0}, {.domid = kDomIdAny, .access = Access::kRead}}),
             kRightRead);
 }
 
-TEST_F(Rights, Permissions_C9_OthersGetTheDefault) {
+TEST_F(Rights, Permissions_C9_UnlistedDomainGetsDefaultAccess) {
   EXPECT_EQ(of(guest(7), {{.domid = 0, .access = Access::kWrite}}), kRightWrite);
 }
 
-TEST_F(Rights, Permissions_C13_AnEntryOfAnEarlierLifeNeverMatches) {
+TEST_F(Rights, Permissions_C13_EntryForEarlierIncarnationNeverMatches) {
   Caller second = guest(7);
   second.incarnation = 2;
   EXPECT_EQ(of(second, {{.domid = 7, .access = Access::kNone, .incarnation = 1}}), kRightNone);
@@ -64,13 +64,13 @@ TEST_F(Rights, Permissions_C13_AnEntryOfAnEarlierLifeNeverMatches) {
             kRightRead | kRightWrite);
 }
 
-TEST_F(Rights, Permissions_XSA417_AStaleEntryNeverMatches) {
+TEST_F(Rights, Permissions_XSA417_StaleEntryNeverMatches) {
   EXPECT_EQ(of(guest(7), {{.domid = 0},
                           {.domid = 7, .access = Access::kBoth, .incarnation = kIncarnationStale}}),
             kRightNone);
 }
 
-TEST_F(Rights, Permissions_XSA322_AStaleTargetGivesNoRights) {
+TEST_F(Rights, Permissions_XSA322_StaleTargetGrantsNoRights) {
   Caller stub = guest(8);
   stub.target = 7;
   stub.target_incarnation = 1;

@@ -1,4 +1,4 @@
-// Limits as plain numbers.
+// A fake Limits implementation whose quotas and usage are public fields.
 #pragma once
 
 #include <optional>
@@ -16,7 +16,7 @@ class SomeLimits final : public Limits {
   std::uint64_t node_size() const noexcept override { return size; }
   std::uint64_t transaction_nodes() const noexcept override { return touched; }
   std::uint64_t nodes_owned() const noexcept override { return owned; }
-  std::optional<Owner> full{};  // has no memory left
+  std::optional<Owner> full{};  // an owner whose memory quota is exhausted
   bool has_memory(const Owner& owner, std::uint64_t bytes) const noexcept override {
     if (full == owner) return bytes == 0;
     return memory == 0 || used + bytes <= memory;

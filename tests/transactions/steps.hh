@@ -1,4 +1,4 @@
-// Random histories of requests: what a property test does is read from raw bytes.
+// Generates random request histories for property tests. Each step is decoded from raw bytes.
 #pragma once
 
 #include <rapidcheck.h>
@@ -13,7 +13,7 @@
 
 namespace vxs::transactions::test {
 
-/// Raw bytes that a step reads its choices from: they shrink well.
+/// The random bytes from which one step is decoded. RapidCheck shrinks raw bytes well.
 using Step = std::array<std::uint8_t, 8>;
 
 inline const std::vector<Caller>& callers() {
@@ -63,7 +63,7 @@ inline OracleRequest request_of(const Step& step) {
   return request;
 }
 
-/// The views are of `request`.
+/// Converts a request to an Operation, whose string views point into `request`.
 inline Operation operation_of(const OracleRequest& request, store::PermTable& table) {
   return Operation{.kind = request.kind,
                    .path = request.path,
@@ -73,9 +73,9 @@ inline Operation operation_of(const OracleRequest& request, store::PermTable& ta
                    .offset = request.offset};
 }
 
-/// Runs `property` (RC_ASSERT) on that many histories; what failed and how to see it again, or
-/// nothing. Lengths grow from nothing to `longest`, so that a failure shrinks to few steps. Seed:
-/// RC_PARAMS.
+/// Runs `property`, which uses RC_ASSERT, on `cases` random histories. Returns a failure report
+/// with instructions to reproduce it, or an empty string on success. Histories grow from 0 to
+/// `max_length` steps, so that failures shrink to a few steps. Set RC_PARAMS to choose the seed.
 template <typename Property>
 std::string check_histories(int cases, int longest, const Property& property) {
   rc::detail::TestParams params = rc::detail::configuration().testParams;

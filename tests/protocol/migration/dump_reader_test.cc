@@ -1,4 +1,4 @@
-// The text in which oxenstored hands over, and texts nobody should believe.
+// Tests parsing of oxenstored's text state dump, including malformed input.
 #include "protocol/migration/dump_reader.hh"
 
 #include <gmock/gmock.h>
@@ -33,14 +33,14 @@ std::string watch(const std::string& id, std::string_view path, std::string_view
   return "watch," + id + "," + hex(path) + "," + hex(token) + "\n";
 }
 
-/// The error of a text that has these lines; "" if it has none.
+/// Parses a dump consisting of `lines` and returns the error message, or "" if the dump is valid.
 std::string error_of(const std::string& lines) {
   const std::string text = kHeader + lines;
   DumpReader reader(text);
   for (;;) {
     const auto record = reader.next();
     if (!record) {
-      EXPECT_EQ(reader.next(), record) << "it stays";
+      EXPECT_EQ(reader.next(), record) << "the error must be sticky";
       EXPECT_EQ(text.rfind('\n', record.error().offset), record.error().offset - 1);
       return describe(record.error());
     }
@@ -48,7 +48,7 @@ std::string error_of(const std::string& lines) {
   }
 }
 
-TEST(DumpReader, H13_SaysWhatOxenstoredWroteDown) {
+TEST(DumpReader, H13_ParsesOxenstoredDump) {
   EXPECT_TRUE(DumpReader::knows(kHeader));
   EXPECT_FALSE(DumpReader::knows("xenstore"));
   const std::string text = kHeader + "global,9\nevtchn-dev,7,15\n" + "dom,5,1043708,2,33\n" +
@@ -78,7 +78,7 @@ TEST(DumpReader, H13_SaysWhatOxenstoredWroteDown) {
   EXPECT_THAT(reader.notes(), IsEmpty());
 }
 
-TEST(DumpReader, H13_WhatGuestsMaySetThereIsPassedOverWithANote) {
+TEST(DumpReader, H13_SkipsInvalidGuestControlledEntriesWithWarning) {
   const std::string text = kHeader + "dom,5,1,2,3\n" + watch("5", "@a b", "t") +
                            watch("5", std::string(4000, 'x'), "t") + watch("5", "ok", "t") +
                            node("/n", std::string_view("n5\0r9223372036854775807\0w6", 26)) +
@@ -96,7 +96,7 @@ TEST(DumpReader, H13_WhatGuestsMaySetThereIsPassedOverWithANote) {
                   HasSubstr("line 8: skipped line of unknown type")));
 }
 
-TEST(DumpReader, H13_LaterOnesWriteTheDepthOfAWatch) {
+TEST(DumpReader, H13_ParsesWatchDepthFromNewerVersions) {
   const std::string text =
       kHeader + "socket,4\nwatch,-4,2f61,74,2\nwatch,-4,2f61,75,99999\n" + "watch,-4,2f61,76,-1\n";
   DumpReader reader(text);
@@ -107,7 +107,7 @@ TEST(DumpReader, H13_LaterOnesWriteTheDepthOfAWatch) {
   EXPECT_EQ(reader.next(), Record(Watch{.connection = 1, .path = "/a", .token = "v"}));
 }
 
-TEST(DumpReader, H13_ADamagedTextIsAnError) {
+TEST(DumpReader, H13_RejectsMalformedDump) {
   EXPECT_EQ(error_of(node("/", "n0")), "");
   EXPECT_THAT(error_of("global,x\n"), HasSubstr("line 2: missing or invalid numeric field"));
   EXPECT_THAT(error_of("global,1\nevtchn-dev,\n"), HasSubstr("line 3"));

@@ -1,5 +1,5 @@
-// Streams kept as files (golden/README.md): bytes written by hand, and a dump of the packaged
-// xenstored.
+// Tests the state stream reader and writer against golden files: hand-written streams and a dump
+// from the packaged C xenstored. See golden/README.md.
 #include <gtest/gtest.h>
 
 #include <cstdlib>
@@ -26,31 +26,31 @@ void expect_says(const std::string& stream, const Sample& sample) {
   EXPECT_EQ(at, sample.records.size());
 }
 
-TEST(GoldenStream, H8_Version1SaysWhatTheDocumentSays) {
+TEST(GoldenStream, H8_ReadsVersion1AsSpecified) {
   expect_says(golden_bytes("version-1.hex"), sample_version_1());
 }
 
-TEST(GoldenStream, H8_Version2SaysWhatTheDocumentSays) {
+TEST(GoldenStream, H8_ReadsVersion2AsSpecified) {
   expect_says(golden_bytes("version-2.hex"), sample_version_2());
 }
 
-TEST(GoldenStream, H8_TheOtherByteOrderSaysTheSame) {
+TEST(GoldenStream, H8_ReadsBigEndianStream) {
   expect_says(golden_bytes("version-2-big.hex"), sample_version_2());
 }
 
-TEST(GoldenStream, H8_Version1IsWrittenByteByByte) {
+TEST(GoldenStream, H8_Version1OutputMatchesGoldenFile) {
   EXPECT_EQ(escaped(encode(sample_version_1(), ByteOrder::kLittle)),
             escaped(golden_bytes("version-1.hex")));
 }
 
-TEST(GoldenStream, H11_L15_Version2IsWrittenByteByByte) {
+TEST(GoldenStream, H11_L15_Version2OutputMatchesGoldenFiles) {
   EXPECT_EQ(escaped(encode(sample_version_2(), ByteOrder::kLittle)),
             escaped(golden_bytes("version-2.hex")));
   EXPECT_EQ(escaped(encode(sample_version_2(), ByteOrder::kBig)),
             escaped(golden_bytes("version-2-big.hex")));
 }
 
-TEST(GoldenStream, H9_WhatTheStockDaemonWroteIsRead) {
+TEST(GoldenStream, H9_ReadsCXenstoredDump) {
   const std::string text = describe_stream(golden_bytes("xenstored-4.17.bin"));
   const char* const accept = std::getenv("VXS_ACCEPT");
   if (accept != nullptr && std::string_view(accept) == "1") {
@@ -59,8 +59,8 @@ TEST(GoldenStream, H9_WhatTheStockDaemonWroteIsRead) {
   EXPECT_EQ(text, golden_bytes("xenstored-4.17.txt"));
 }
 
-// Record by record the same bytes: padding, lengths and order are the C daemon's.
-TEST(GoldenStream, H10_WhatTheStockDaemonWroteIsWrittenAgainByteByByte) {
+// Rewriting each record must reproduce C xenstored's bytes, including padding, lengths and order.
+TEST(GoldenStream, H10_CXenstoredDumpRoundTripsExactly) {
   const std::string stream = golden_bytes("xenstored-4.17.bin");
   std::string again;
   StreamWriter writer(again, Version::k1, ByteOrder::kLittle);
@@ -68,7 +68,7 @@ TEST(GoldenStream, H10_WhatTheStockDaemonWroteIsWrittenAgainByteByByte) {
   EXPECT_EQ(escaped(again), escaped(stream));
 }
 
-TEST(GoldenStream, H11_InVersion1AWatchIsWrittenWithoutItsDepth) {
+TEST(GoldenStream, H11_Version1OmitsWatchDepth) {
   std::string out;
   StreamWriter writer(out, Version::k1);
   ASSERT_TRUE(writer.put(Watch{.connection = 1, .path = "/a", .token = "t", .depth = 2}));
@@ -76,7 +76,7 @@ TEST(GoldenStream, H11_InVersion1AWatchIsWrittenWithoutItsDepth) {
   EXPECT_EQ(describe_stream(out), "WATCH_DATA connection=1 /a token=t\nEND\n");
 }
 
-TEST(GoldenStream, H10_InVersion1FeaturesAreWrittenAsZero) {
+TEST(GoldenStream, H10_Version1WritesFeaturesAsZero) {
   std::string out;
   StreamWriter writer(out, Version::k1, ByteOrder::kLittle);
   ASSERT_TRUE(writer.put(Domain{.domid = 1, .features = 0xffffffff}));

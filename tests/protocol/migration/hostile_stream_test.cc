@@ -1,4 +1,4 @@
-// Streams nobody should believe.
+// Tests handling of malformed and malicious state streams.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -36,7 +36,7 @@ class StreamOf {
   StreamWriter writer_;
 };
 
-/// What is wrong with a stream of this one record.
+/// Returns the error from reading a stream that contains only the given record.
 StreamError error_of(std::uint32_t type, std::string_view body) {
   const auto whole = each_record(StreamOf().record(type, body).end(), [](const Record&) {});
   EXPECT_FALSE(whole);
@@ -44,7 +44,7 @@ StreamError error_of(std::uint32_t type, std::string_view body) {
 }
 Fault fault_of(std::uint32_t type, std::string_view body) { return error_of(type, body).fault; }
 
-TEST(HostileStream, H8_AnErrorSaysRecordAndOffset) {
+TEST(HostileStream, H8_ErrorReportsRecordAndOffset) {
   std::string stream = golden_bytes("version-1.hex");
   const std::size_t at = stream.find(std::string("r\1\6\0", 4));
   ASSERT_NE(at, std::string::npos);
@@ -59,7 +59,7 @@ TEST(HostileStream, H8_AnErrorSaysRecordAndOffset) {
             "record 9 (NODE_DATA), byte " + std::to_string(at + 4) + ": invalid permissions");
 }
 
-TEST(HostileStream, H8_EveryCutIsNoticed) {
+TEST(HostileStream, H8_DetectsTruncationAtEveryOffset) {
   for (const char* name : {"version-1.hex", "version-2.hex", "version-2-big.hex"}) {
     const std::string stream = golden_bytes(name);
     for (std::size_t size = 0; size < stream.size(); ++size) {
@@ -72,8 +72,9 @@ TEST(HostileStream, H8_EveryCutIsNoticed) {
   }
 }
 
-// Under a sanitizer this is the test of bounds; here, that nothing is read where nothing is.
-TEST(HostileStream, H8_EveryByteMayBeAnyOther) {
+// With a sanitizer, this detects out-of-bounds reads. Otherwise it only checks that the record
+// count and the error offset are within the stream.
+TEST(HostileStream, H8_HandlesCorruptionAtEveryOffset) {
   for (const char* name : {"version-1.hex", "version-2.hex", "xenstored-4.17.bin"}) {
     const std::string stream = golden_bytes(name);
     for (std::size_t at = 0; at < stream.size(); ++at) {
@@ -89,7 +90,7 @@ TEST(HostileStream, H8_EveryByteMayBeAnyOther) {
   }
 }
 
-TEST(HostileStream, H8_TheHeaderIsLookedAt) {
+TEST(HostileStream, H8_ValidatesHeader) {
   const std::string good = StreamOf().end();
   const auto fault = [&](std::size_t at, char value) {
     std::string stream = good;
@@ -108,7 +109,7 @@ TEST(HostileStream, H8_TheHeaderIsLookedAt) {
   EXPECT_EQ(fault(15, 1), std::nullopt);
 }
 
-TEST(HostileStream, H8_LengthsAreHeldAgainstTheRecord) {
+TEST(HostileStream, H8_ValidatesFieldLengthsAgainstRecordLength) {
   EXPECT_EQ(fault_of(1, bytes("1234567")), Fault::kShort);
   EXPECT_EQ(fault_of(1, bytes("1234567812345678")), Fault::kLong);
   EXPECT_EQ(fault_of(3, bytes("\1\0\0\0\x03\0\x20\0/a\0t\0\0\0\0")), Fault::kShort);
@@ -126,7 +127,7 @@ TEST(HostileStream, H8_LengthsAreHeldAgainstTheRecord) {
   EXPECT_EQ(whole.error().fault, Fault::kTooLong);
 }
 
-TEST(HostileStream, H8_NothingFollowsTheEnd) {
+TEST(HostileStream, H8_RejectsDataAfterEndRecord) {
   std::string stream = golden_bytes("version-1.hex");
   const std::size_t size = stream.size();
   stream += std::string(8, '\0');
@@ -136,7 +137,7 @@ TEST(HostileStream, H8_NothingFollowsTheEnd) {
   EXPECT_EQ(whole.error().offset, size);
 }
 
-TEST(HostileStream, H9_ImpossibleConnectionsAreRefused) {
+TEST(HostileStream, H9_RejectsInvalidConnections) {
   const auto connection = [](std::string_view front, std::string_view lengths) {
     std::string body(front);
     body += bytes("\5\0\xf4\x7f\1\0\0\0");
@@ -154,7 +155,7 @@ TEST(HostileStream, H9_ImpossibleConnectionsAreRefused) {
   EXPECT_EQ(fault_of(2, connection(bytes("\1\0\0\0\0\0\1\0"), fine)), Fault::kShort);
 }
 
-TEST(HostileStream, H10_PathsAreJudgedByTheirGrammar) {
+TEST(HostileStream, H10_ValidatesPathSyntaxAndLength) {
   const auto node = [](std::string_view path_with_nul) {
     std::string body(8, '\0');
     body += static_cast<char>(path_with_nul.size());
@@ -183,27 +184,27 @@ TEST(HostileStream, H10_PathsAreJudgedByTheirGrammar) {
   EXPECT_TRUE(each_record(out, [](const Record&) {}));
 }
 
-TEST(HostileStream, H10_PermissionsAreLettersThatMeanSomething) {
+TEST(HostileStream, H10_ValidatesPermissions) {
   const std::string_view head = bytes("\0\0\0\0\0\0\0\0\2\0\0\0\0\0");
   EXPECT_EQ(fault_of(5, std::string(head) + std::string(bytes("\1\0x\0\0\0/\0"))),
             Fault::kPermission);
   EXPECT_EQ(fault_of(5, std::string(head) + std::string(bytes("\0\0/\0"))), Fault::kPermission);
-  // A node that a transaction removed has none.
+  // A node that was removed in a transaction has no permissions.
   const std::string_view removed = bytes("\1\0\0\0\1\0\0\0\2\0\0\0\0\0\0\0/\0");
   EXPECT_TRUE(each_record(StreamOf().record(5, removed).end(), [](const Record&) {}));
 }
 
-TEST(HostileStream, H10_AQuotaHasAName) {
+TEST(HostileStream, H10_RejectsUnnamedQuota) {
   EXPECT_EQ(fault_of(7, bytes("\1\0\1\0\0\0\0\0\5\0\0\0\0\0\0\0")), Fault::kQuota);
 }
 
-TEST(HostileStream, H8_RecordsOfReservedTypesArePassedOver) {
+TEST(HostileStream, H8_SkipsReservedRecordTypes) {
   const std::string stream =
       StreamOf().record(9, "12345678901234567890").record(0xffffffff, "").end();
   EXPECT_EQ(describe_stream(stream), "UNKNOWN type=9\nUNKNOWN type=4294967295\nEND\n");
 }
 
-TEST(HostileStream, H8_AnErrorStays) {
+TEST(HostileStream, H8_ErrorIsSticky) {
   const std::string stream = StreamOf().record(1, "").end();
   auto reader = StreamReader::open(stream);
   ASSERT_TRUE(reader);
@@ -212,7 +213,7 @@ TEST(HostileStream, H8_AnErrorStays) {
   EXPECT_EQ(reader->next().error(), first.error());
 }
 
-TEST(HostileStream, H8_WhatNoRecordHoldsIsNotWritten) {
+TEST(HostileStream, H8_WriterRejectsUnrepresentableRecords) {
   std::string out;
   StreamWriter writer(out, Version::k2);
   const std::size_t before = out.size();

@@ -1,4 +1,4 @@
-// Streams that are kept as files, and what they say.
+// Helpers for the state stream tests: access to the golden files and their expected records.
 #pragma once
 
 #include <functional>
@@ -12,27 +12,29 @@
 
 namespace vxs::protocol::migration::test {
 
-/// Records and what their lists and strings are in. Stays where it is.
+/// A stream's version and records. The records do not own their strings and lists, so that storage
+/// must outlive the sample.
 struct Sample {
   Version version = Version::k1;
   std::vector<Record> records;
 };
 
+/// Return the expected contents of the golden .hex files. The samples have static lifetime.
 [[nodiscard]] const Sample& sample_version_1();
 [[nodiscard]] const Sample& sample_version_2();
 
-/// Where golden/<name> lies.
+/// Returns the path of golden/<name>.
 [[nodiscard]] std::string golden_path(const std::string& name);
-/// golden/<name>: the bytes, of a .hex file those its digits name.
+/// Returns the contents of golden/<name>. A .hex file is decoded to binary.
 [[nodiscard]] std::string golden_bytes(const std::string& name);
 
 [[nodiscard]] std::string encode(const Sample& sample, ByteOrder order = kNativeOrder);
 
-/// Shows each record of a stream up to its end or first error.
+/// Calls `visitor` for each record of a stream. Stops after the END record or at the first error.
 tl::expected<void, StreamError> each_record(std::string_view stream,
                                             const std::function<void(const Record&)>& show);
 
-/// One line a record, for people.
+/// Returns a human-readable description of a stream, with one line per record.
 [[nodiscard]] std::string describe_stream(std::string_view stream);
 
 }  // namespace vxs::protocol::migration::test

@@ -1,4 +1,4 @@
-// Any records, written and read again.
+// Property tests that write random records and read them back.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -10,7 +10,7 @@
 namespace vxs::protocol::migration::test {
 namespace {
 
-/// Random records; their strings and lists live as long as this.
+/// Generates random records. The generator owns their strings and lists.
 class Records {
  public:
   explicit Records(Version version) : version_(version) {}
@@ -122,16 +122,16 @@ void check_round_trip(Version version, ByteOrder order) {
   RC_ASSERT(at == sample.records.size());
 }
 
-RC_GTEST_PROP(StreamProperties, H8_WhatIsWrittenInVersion1IsRead, ()) {
+RC_GTEST_PROP(StreamProperties, H8_Version1RoundTrips, ()) {
   check_round_trip(Version::k1, kNativeOrder);
 }
 
-RC_GTEST_PROP(StreamProperties, H8_WhatIsWrittenInVersion2IsRead, ()) {
+RC_GTEST_PROP(StreamProperties, H8_Version2RoundTrips, ()) {
   check_round_trip(Version::k2, *rc::gen::element(ByteOrder::kLittle, ByteOrder::kBig));
 }
 
-// A caller may hand on and empty the string whenever a record is complete.
-RC_GTEST_PROP(StreamProperties, H8_AStreamCanBeTakenAwayInPieces, ()) {
+// A caller may flush and clear the output buffer after any complete record.
+RC_GTEST_PROP(StreamProperties, H8_OutputCanBeFlushedBetweenRecords, ()) {
   Records source(Version::k2);
   std::string piece;
   std::string whole;

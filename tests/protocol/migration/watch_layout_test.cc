@@ -1,4 +1,4 @@
-// H11: three forms of one record, told apart.
+// Tests detection of the three WATCH_DATA_EXTENDED layouts (conformance H11).
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -22,8 +22,8 @@ void append(std::string& out, Number value) {
   out.append(bytes.data(), bytes.size());
 }
 
-/// A record of the form given, header and all, with what a daemon of that form counts as its
-/// length.
+/// Encodes a complete record in `layout`, with the length field that a daemon using that layout
+/// would write.
 std::string record_of(const WatchText& watch, WatchLayout layout) {
   const std::size_t strings = watch.path.size() + 1 + watch.token.size() + 1;
   const std::size_t offset = layout == WatchLayout::kSpecified ? 12
@@ -31,7 +31,7 @@ std::string record_of(const WatchText& watch, WatchLayout layout) {
                                                                : 10;
   std::string out;
   append(out, static_cast<std::uint32_t>(RecordType::kWatchExtended));
-  // xenstored 4.22 counts 12 bytes and writes 8.
+  // C xenstored 4.22 declares 12 bytes before the path but writes only 8.
   const std::size_t counted = layout == WatchLayout::kCut ? 12 : offset;
   append(out, static_cast<std::uint32_t>(padded(counted + strings)));
   append(out, std::uint32_t{1});
@@ -44,8 +44,8 @@ std::string record_of(const WatchText& watch, WatchLayout layout) {
   return out;
 }
 
-/// A stream of such a record, with records before and behind it that show whether it kept its
-/// place.
+/// Returns a stream with the watch record between two other records, which verifies that the reader
+/// finds the correct record boundaries.
 std::string stream_of(const WatchText& watch, WatchLayout layout) {
   std::string out;
   StreamWriter writer(out, Version::k2);
@@ -72,7 +72,7 @@ void expect_read(const WatchText& watch, WatchLayout layout) {
   RC_ASSERT(watches[1].path == "/behind");
 }
 
-/// Short ones mostly: those are where the forms could be mistaken for each other.
+/// Generates mostly short watches, for which the layouts are the hardest to distinguish.
 rc::Gen<WatchText> any_watch() {
   const auto path = rc::gen::map(
       rc::gen::container<std::string>(rc::gen::element('a', '/', '@', '-', 'Z', '0')),
@@ -91,20 +91,21 @@ rc::Gen<WatchText> any_watch() {
       });
 }
 
-RC_GTEST_PROP(WatchLayoutTest, H11_TheSpecifiedFormIsNeverTakenForAnother, ()) {
+RC_GTEST_PROP(WatchLayoutTest, H11_DetectsSpecifiedLayout, ()) {
   expect_read(*any_watch(), WatchLayout::kSpecified);
 }
 
-RC_GTEST_PROP(WatchLayoutTest, H11_WhatXenstored422WritesIsReadAndKeepsItsPlace, ()) {
+RC_GTEST_PROP(WatchLayoutTest, H11_ReadsLayoutWrittenByXenstored422, ()) {
   expect_read(*any_watch(), WatchLayout::kCut);
 }
 
-RC_GTEST_PROP(WatchLayoutTest, H11_WhatXenstored422WouldReadIsRead, ()) {
+RC_GTEST_PROP(WatchLayoutTest, H11_ReadsLayoutExpectedByXenstored422, ()) {
   expect_read(*any_watch(), WatchLayout::kUnpadded);
 }
 
-// All paths and tokens of up to three letters, and the depths that look like them.
-TEST(WatchLayoutTest, H11_NoShortRecordFitsTwoForms) {
+// Covers all paths and tokens of up to three characters from a small alphabet, combined with depths
+// whose bytes resemble those characters.
+TEST(WatchLayoutTest, H11_ShortRecordsAreUnambiguous) {
   std::vector<std::string> words{""};
   for (std::size_t i = 0; words.size() < 1 + 3 + 9 + 27; ++i) {
     for (const char c : {'/', 'a', '@'}) words.push_back(words[i] + c);
@@ -135,7 +136,7 @@ TEST(WatchLayoutTest, H11_NoShortRecordFitsTwoForms) {
   EXPECT_GT(read, 10'000U);
 }
 
-TEST(WatchLayoutTest, H11_PaddingThatIsNotZeroIsIgnored) {
+TEST(WatchLayoutTest, H11_IgnoresNonZeroPadding) {
   std::string stream = stream_of({"/a", "t", 3}, WatchLayout::kSpecified);
   const std::size_t at = stream.find(std::string("/a\0t\0", 5));
   ASSERT_NE(at, std::string::npos);
@@ -144,7 +145,7 @@ TEST(WatchLayoutTest, H11_PaddingThatIsNotZeroIsIgnored) {
       << describe_stream(stream);
 }
 
-TEST(WatchLayoutTest, H11_StringsThatAreNowhereAreAnError) {
+TEST(WatchLayoutTest, H11_RejectsRecordMatchingNoLayout) {
   std::string stream = stream_of({"/abc", "t", 3}, WatchLayout::kSpecified);
   const std::size_t at = stream.find("/abc");
   ASSERT_NE(at, std::string::npos);
