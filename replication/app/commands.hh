@@ -1,4 +1,5 @@
-// One function per subcommand; each returns the exit status.
+// The subcommands of vxenstored-replicate. Each run() overload implements one and returns the exit
+// status.
 #pragma once
 
 #include "replication/app/options.hh"
@@ -8,13 +9,13 @@
 namespace vxs::replication {
 
 inline constexpr int kExitOk = 0;
-inline constexpr int kExitRefused = 1;   ///< nothing found, or a person has to decide
-inline constexpr int kExitUnusable = 3;  ///< etcd or the journal cannot be used
+inline constexpr int kExitRefused = 1;   ///< nothing was found, or an administrator must intervene
+inline constexpr int kExitUnusable = 3;  ///< etcd or the journal is unavailable
 
 struct Context {
   const Options& options;
-  Etcd& etcd;                      ///< the first pool's
-  const std::vector<Pool>& pools;  ///< that `fleet` reads
+  Etcd& etcd;                      ///< client for the first pool
+  const std::vector<Pool>& pools;  ///< the pools that the `fleet` commands query
   const Signals& signals;
 };
 
@@ -26,12 +27,14 @@ int run(Context& context, const WatchOptions& options);
 int run(Context& context, const OpenOptions& options);
 int run(Context& context, const PutOptions& options);
 
-/// "vxenstored-replicate: …" on standard error; returns `code`.
+/// Prints "vxenstored-replicate: MESSAGE" to standard error and returns `code`.
 int report(int code, const std::string& why);
 
-/// The journal directory that the daemon of this host uses. Error: its configuration is wrong.
+/// Returns the journal directory of this host's daemon. Fails if the daemon's configuration is
+/// invalid.
 [[nodiscard]] tl::expected<std::string, std::string> daemon_journal_dir(const Options& options);
-/// Where the Xenstore daemon of this host listens, the stock one, too. Errors as above.
+/// Returns the socket path of this host's Xenstore daemon, which may be a stock daemon. Fails if
+/// the daemon's configuration is invalid.
 [[nodiscard]] tl::expected<std::string, std::string> daemon_socket(const Options& options);
 
 }  // namespace vxs::replication

@@ -1,4 +1,4 @@
-// Only this file includes toml++.
+// toml++ is confined to this file.
 #define TOML_EXCEPTIONS 0
 #include <fmt/format.h>
 #include <toml++/toml.h>

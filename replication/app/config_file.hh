@@ -1,4 +1,4 @@
-// The sections of vxenstored.toml that are not the daemon's.
+// Parses the sections of vxenstored.toml that configure vxenstored-replicate.
 #pragma once
 
 #include <string>
@@ -10,12 +10,14 @@
 namespace vxs::replication {
 
 struct ConfigValue {
-  std::string section;  ///< "replication", "shared-store", or "fleet.NAME"
+  std::string section;  ///< "replication", "ha-store" or "fleet.NAME"
   std::string key;
-  std::vector<std::string> values;  ///< several of an array; "true" and "false" of a flag
+  /// one string per array element; booleans are "true" or "false"
+  std::vector<std::string> values;
 };
-/// The values of [replication], [shared-store] and each [fleet.NAME]. Error: "LINE: …" for what is
-/// no TOML, or a value that is neither a text, a whole number, a flag nor an array of texts.
+/// Returns the values in [replication], [ha-store] and every [fleet.NAME]. Fails with "LINE:
+/// MESSAGE" if the text is not valid TOML, or if a value is not a string, an integer, a boolean or
+/// an array of these.
 [[nodiscard]] tl::expected<std::vector<ConfigValue>, std::string> parse_config_text(
     std::string_view text);
 

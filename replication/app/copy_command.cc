@@ -1,4 +1,4 @@
-// vxenstored-replicate copy
+// `vxenstored-replicate mirror`: mirrors this host's VM list and journal to etcd.
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
 
@@ -15,9 +15,9 @@
 namespace vxs::replication {
 namespace {
 
-/// A copy whose writer was silent for so many intervals is taken for abandoned.
+/// A mirror is considered abandoned after this many intervals without a heartbeat.
 constexpr int kSilentIntervals = 5;
-/// At an orderly end: how long etcd may take for the rest.
+/// Time allowed for uploading the remaining changes during a clean shutdown.
 constexpr Time kLastPatience = std::chrono::seconds(5);
 
 class CopyingHost final : public Host {
@@ -31,7 +31,7 @@ class CopyingHost final : public Host {
       is_copying_ = true;
       if (note_) note_->keep(writer.key());
     }
-    // A negative descriptor is passed over.
+    // poll() ignores negative descriptors.
     wait_for({signals_.fd(), vms_ == nullptr ? -1 : vms_->fd()}, until);
     if (vms_ != nullptr) vms_->step(writer);
     if (signals_.take()) {
@@ -87,7 +87,7 @@ int run(Context& context, const CopyOptions& options) {
   if (!socket) return report(2, socket.error());
   std::optional<VmReport> vms;
   if (options.vms) {
-    setenv("XENSTORED_PATH", socket->c_str(), 1);  // where libxenstore looks
+    setenv("XENSTORED_PATH", socket->c_str(), 1);  // selects the socket that libxenstore uses
     vms.emplace(context.etcd, context.options.name, options.vm_keys);
   }
   logging::start(logging::Target::kStandardError);

@@ -14,17 +14,18 @@
 namespace vxs::replication {
 namespace {
 
-/// Logs each cause of a trouble once, because the first may be a mere timeout. Logs its end too.
+/// Logs replication stalls and their end. Each distinct cause is logged once, because the first
+/// error may be only a timeout that hides the real cause.
 class Trouble {
  public:
-  /// `since`: when it began, if `what` says that there is one.
+  /// Reports an error that started at `since`, or success if `error` is empty.
   void say(const std::string& what, Time since) {
     if (what.empty() && !said_.empty()) {
       spdlog::info("replication resumed after {} s", (now() - since_) / std::chrono::seconds(1));
     }
     if (what.empty()) return said_.clear();
     if (said_.empty()) since_ = since;
-    const std::string cause = what.substr(what.find(": ") + 1);  // without the member's address
+    const std::string cause = what.substr(what.find(": ") + 1);  // strip the member's address
     if (said_.size() < kMostCauses && said_.insert(cause).second) {
       spdlog::warn("replication stalled: {}", what);
     }
@@ -36,10 +37,12 @@ class Trouble {
   Time since_{};
 };
 
-/// A transaction may be lost now and then, when etcd has another leader, say.
+/// Errors are reported only after this long without a success. Occasional failures are normal, for
+/// example during an etcd leader election.
 constexpr Time kWorthSaying = std::chrono::seconds(3);
 
-/// etcd keeps every value that a key ever had, and each beat is one. Whoever writes lets it forget.
+/// Periodically compacts etcd's history. etcd keeps every past value of a key, and each heartbeat
+/// adds one.
 class Compactor {
  public:
   explicit Compactor(Etcd& etcd) : etcd_(etcd) {}
@@ -50,7 +53,7 @@ class Compactor {
     if (revisions_.size() <= kKept) return;
     const auto done = etcd_.compact(revisions_.front());
     revisions_.pop_front();
-    // Other hosts compact the same etcd.
+    // An "already compacted" error is expected, because other hosts compact the same cluster.
     if (done || has_said_ || done.error().find("compacted") != std::string::npos) return;
     has_said_ = true;
     spdlog::warn(
@@ -61,7 +64,8 @@ class Compactor {
 
  private:
   static constexpr Time kEvery = std::chrono::minutes(1);
-  static constexpr std::size_t kKept = 5;  ///< so many minutes, for whoever reads pages
+  /// minutes of history to keep, so that paged reads can finish
+  static constexpr std::size_t kKept = 5;
   Etcd& etcd_;
   std::deque<std::int64_t> revisions_;
   Time next_{};
@@ -90,7 +94,8 @@ class Loop {
   void carry_out(const Read& read) {
     const Time sent = now();
     const auto page = etcd_.read(read);
-    // A full etcd still answers reads, and one without the right to write does so, too.
+    // etcd still serves reads when it is full or when we lack write permission, so a successful
+    // read must not clear a write error.
     if (!page || !writes_fail_) answered(page ? std::string() : page.error());
     writer_.answer(sent, now(), page);
     host_.attend(writer_, sent);
@@ -122,7 +127,7 @@ class Loop {
     writes_fail_ = false;
   }
   void carry_out(const Refuse& refuse) { end(refuse.why); }
-  void carry_out(const End& /*end*/) { is_over_ = true; }
+  void carry_out(const End& /*exit*/) { is_over_ = true; }
 
   void end(const std::string& why) {
     host_.stop();
@@ -136,7 +141,7 @@ class Loop {
     if (error.empty() || now() - answered_at_ > kWorthSaying) cluster_.say(error, answered_at_);
   }
 
-  /// For people; empty: none.
+  /// Describes the current etcd outage for the status file, or returns "" if there is none.
   [[nodiscard]] std::string trouble() const {
     const Time silent = now() - answered_at_;
     if (error_.empty() || silent < kWorthSaying) return {};
@@ -150,8 +155,8 @@ class Loop {
   Trouble cluster_, journal_;
   Compactor compactor_{etcd_};
   Time answered_at_ = now();
-  std::string error_;         ///< of the last question; empty: it was answered
-  bool writes_fail_ = false;  ///< the last one did
+  std::string error_;         ///< error of the last request; empty if it succeeded
+  bool writes_fail_ = false;  ///< the last transaction failed with an error
   tl::expected<void, std::string> outcome_;
   bool is_over_ = false;
 };

@@ -1,4 +1,5 @@
-// Does what a Writer says, until it ends.
+// The main loop of the replicator. It executes the actions of the Leader state machine against etcd
+// and the local host.
 #pragma once
 
 #include <string>
@@ -8,25 +9,26 @@
 
 namespace vxs::replication {
 
-/// The machine on which a Writer runs: its daemon, its disk and its fence command. The default
-/// functions are those of a host that only copies.
+/// The host-specific operations that a Leader needs: managing the daemon, installing a journal and
+/// fencing. The default implementations suit a host that only mirrors.
 class Host {
  public:
   virtual ~Host() = default;
-  /// Looks after everything that the writer has to hear of, or that it allows now. Returns at
-  /// `until`, or when something has happened. Called after each answer of etcd, too, with a time
-  /// that is over.
+  /// Waits until `deadline` or until an event occurs, passes events on to `leader`, and acts on its
+  /// current state, for example by starting the daemon. Also called after every reply from etcd,
+  /// with a deadline in the past.
   virtual void attend(Writer& writer, Time until) = 0;
-  /// True: the silent writer cannot do any harm.
-  virtual bool fence(const WriterKey& /*silent*/) { return true; }
-  /// Error: why the restored journal cannot be put in place.
+  /// Fences the previous leader. Returns true if it is safe to fail over.
+  virtual bool fence(const WriterKey& /*previous_leader*/) { return true; }
+  /// Moves the restored journal into place.
   virtual tl::expected<void, std::string> install() { return {}; }
-  /// Another one is the writer.
+  /// Called when this host has lost leadership, and after a fatal error.
   virtual void stop() {}
 };
 
-/// Nothing: it resigned. Error: what a person has to decide. `vxs status` reads what it does in
-/// `status_directory`, that of the store's socket; empty: nobody can.
+/// Runs `leader` until it finishes. An error describes a problem that needs an administrator. The
+/// status file for `vxs status` is written to `status_directory`, which should be the directory of
+/// the store's socket; if it is empty, no file is written.
 [[nodiscard]] tl::expected<void, std::string> run(Writer& writer, Etcd& etcd, Host& host,
                                                   const std::string& status_directory = {});
 

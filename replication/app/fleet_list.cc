@@ -1,4 +1,4 @@
-// vxenstored-replicate fleet
+// `vxs fleet`: lists the stores in etcd.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,14 +18,14 @@ namespace {
 constexpr const char* kColumns = "{:<20} {:<20} {:<11} {:>12} {:>5} {:>12} {:>6} {}";
 
 struct Row {
-  std::string name;  ///< Pool::name_of()
+  std::string name;  ///< from Pool::qualified_name()
   WriterKey writer;
   int vms = 0;
-  XenstoreNote xenstore;  ///< of that host
+  XenstoreNote xenstore;  ///< status of the daemon on the leader's host
 };
 using Rows = std::vector<Row>;
 
-/// How many VMs each store has, which one read tells.
+/// Counts the VMs of every store with a single read.
 tl::expected<std::map<std::string, int>, std::string> count_vms(Etcd& etcd) {
   const auto page = etcd.read({.from = std::string(kAllVms),
                                .to = end_of_prefix(kAllVms),
@@ -48,7 +48,7 @@ tl::expected<Rows, std::string> read_rows(const Pool& pool) {
   if (!stores) return tl::unexpected(stores.error());
   auto vms = count_vms(*pool.etcd);
   if (!vms) return tl::unexpected(vms.error());
-  std::map<std::string, XenstoreNote> daemons;  // by host
+  std::map<std::string, XenstoreNote> daemons;  // keyed by host name
   for (const StoreEntry& store : *stores) {
     if (!is_copy(store.writer.state)) continue;
     const auto page = pool.etcd->read({.from = vm_prefix(store.name) + std::string(kXenstoreKey)});
@@ -84,7 +84,7 @@ void print_json(const Row& row) {
 
 void print_line(const Row& row) {
   const WriterKey& writer = row.writer;
-  // By the clocks of that host and of this one, so roughly.
+  // The age is approximate, because it compares the clocks of two hosts.
   const auto heard = parse_clock(writer.time);
   const std::int64_t silent = std::max<std::int64_t>(std::time(nullptr) - heard.value_or(0), 0);
   const bool has_ended =

@@ -1,4 +1,4 @@
-// vxenstored-replicate fleet open
+// `vxs fleet open`: runs a command against a temporary daemon that serves a copy of a store.
 #include <fmt/format.h>
 #include <sys/stat.h>
 
@@ -16,11 +16,12 @@ namespace vxs::replication {
 namespace {
 
 constexpr int kReadTries = 10;
-/// A large journal takes a daemon a second or two.
+/// The daemon needs one or two seconds to recover a large journal.
 constexpr Time kStartPatience = std::chrono::seconds(60);
 constexpr Time kHistoryPatience = std::chrono::seconds(10);
 
-/// Private, and in memory where there is such a place, because a copy holds passwords.
+/// A temporary directory that only the user can access. It is created in /dev/shm if possible,
+/// because the store may contain passwords.
 class PrivateDirectory {
  public:
   PrivateDirectory() {
@@ -47,7 +48,7 @@ struct Place {
   const Pool* pool;
   StoreEntry store;
 };
-/// Error: the exit status; why has been said.
+/// Finds the pool that contains the store. On failure, prints an error and returns the exit status.
 tl::expected<Place, int> find_place(const std::vector<Pool>& pools, const std::string& wanted) {
   const std::string name = wanted.substr(wanted.find('/') + 1);
   const auto answers =
@@ -97,13 +98,13 @@ Command daemon_on(const std::string& directory) {
       .output = directory + "/log"};
 }
 
-/// The pid file is complete when clients can be served.
+/// The daemon writes its pid file once it is ready to serve clients.
 bool is_ready(const std::string& directory) {
   struct stat info {};
   return stat((directory + "/pid").c_str(), &info) == 0 && info.st_size > 0;
 }
 
-/// History follows the journal within a moment; `vxs log` is to show the last change.
+/// Waits for the history to catch up with the journal, so that `vxs log` shows the latest change.
 void wait_for_history(const std::string& directory, Seq seq) {
   for (const Time late = now() + kHistoryPatience; now() < late;) {
     const auto status = tools::ask_daemon(directory + "/socket");
@@ -115,7 +116,8 @@ void wait_for_history(const std::string& directory, Seq seq) {
   }
 }
 
-/// Ends it when a signal comes; its own exit status else.
+/// Waits for `program` to exit and returns its exit status. Sends it SIGHUP if this process
+/// receives a termination signal.
 int wait_for_end(Program& program, const Signals& signals) {
   for (;;) {
     wait_for({program.fd(), signals.fd()}, now() + std::chrono::seconds(60));

@@ -1,4 +1,4 @@
-// vxenstored-replicate fleet put
+// `vxs fleet bootstrap`: creates an HA store in etcd from a journal directory.
 #include <fmt/format.h>
 
 #include "replication/app/commands.hh"
@@ -8,7 +8,7 @@
 namespace vxs::replication {
 namespace {
 
-/// A long one, so that no host takes the store over while this command copies the journal.
+/// The TTL is long so that no host fails over while this command uploads the journal.
 constexpr Time kTtl = std::chrono::seconds(10);
 
 class PuttingHost final : public Host {
@@ -51,7 +51,7 @@ int run(Context& context, const PutOptions& options) {
                        .last = read_writer_key(directory + "/.leader"),
                        .local_seq = *seq,
                        .replaced_epoch = options.replace});
-  writer.resign();  // as soon as all is there
+  writer.resign();  // takes effect once the whole journal is uploaded
   PuttingHost host(context.signals);
   const auto ended = run(writer, context.etcd, host);
   if (!ended) return report(kExitRefused, ended.error());

@@ -1,4 +1,4 @@
-// vxenstored-replicate fleet vms, fleet watch
+// `vxs fleet vms` and `vxs fleet watch`: list the VMs of all hosts.
 #include "replication/vms/fleet_vms.hh"
 
 #include <fmt/format.h>
@@ -20,7 +20,7 @@ namespace {
 
 using Hosts = std::vector<FleetHost>;
 
-/// Between two looks of `fleet watch`.
+/// Polling interval of `vxs fleet watch`.
 constexpr Time kWatchInterval = std::chrono::seconds(1);
 
 tl::expected<void, std::string> read_vms(const Pool& pool, const std::string& store, bool last_boot,
@@ -43,7 +43,7 @@ tl::expected<void, std::string> read_vms(const Pool& pool, const std::string& st
   return {};
 }
 
-/// The hosts of a pool, with their VMs. Error: etcd does not answer.
+/// Reads the hosts of a pool and their VMs.
 tl::expected<Hosts, std::string> read_hosts(const Pool& pool, bool last_boot) {
   const auto stores = list_stores(*pool.etcd);
   if (!stores) return tl::unexpected(stores.error());
@@ -60,13 +60,13 @@ tl::expected<Hosts, std::string> read_hosts(const Pool& pool, bool last_boot) {
   return hosts;
 }
 
-/// The newest that is known of each pool: a pool that is silent stays as it was.
+/// Caches the hosts of every pool. An unreachable pool keeps its last known state.
 class Fleet {
  public:
   explicit Fleet(const std::vector<Pool>& pools)
       : pools_(pools), hosts_(pools.size()), troubles_(pools.size()) {}
 
-  /// Names each pool on standard error when it falls silent.
+  /// Queries all pools. Prints an error when a pool becomes unreachable.
   void look(bool last_boot) {
     auto answers =
         ask_all(pools_, [last_boot](const Pool& pool) { return read_hosts(pool, last_boot); });
@@ -82,7 +82,7 @@ class Fleet {
       troubles_[i] = answers[i].error();
     }
   }
-  /// All pools answered the last time.
+  /// Returns whether every pool replied to the last refresh().
   [[nodiscard]] bool is_complete() const noexcept { return is_complete_; }
   [[nodiscard]] Hosts hosts() const {
     Hosts all;
@@ -133,7 +133,7 @@ void print_row(const VmEntry& vm, const FleetHost& host) {
              vm.domid, protocol::escaped(vm.since), doubt);
 }
 
-/// On standard error, in red if that is a terminal.
+/// Prints an error to standard error, in red if that is a terminal.
 void print_error(const std::string& text) {
   const char* const no_colour = std::getenv("NO_COLOR");
   const bool is_red = isatty(STDERR_FILENO) != 0 && (no_colour == nullptr || *no_colour == '\0');
@@ -155,7 +155,7 @@ std::string describe_domains(const DoubleStart& duplicate, const Hosts& hosts) {
   return fmt::format("{}", fmt::join(domains, " and "));
 }
 
-/// What is listed, in which a VM that runs twice is an error.
+/// Prints the selected VMs and returns the exit status. A duplicate VM among them is an error.
 int print_vms(const Hosts& hosts, const VmsOptions& options) {
   const auto twice = options.last_boot ? std::vector<DoubleStart>() : find_double_starts(hosts);
   const auto is_wanted = [&](const std::string& host) {
@@ -203,7 +203,7 @@ int run(Context& context, const VmsOptions& options) {
   Fleet fleet(context.pools);
   fleet.look(options.last_boot);
   Hosts hosts = fleet.hosts();
-  // A VM that is not found may run in a pool that did not answer.
+  // The result is unreliable if a pool did not reply, because a missing VM may be running there.
   const auto exit_code = [&](int found) { return fleet.is_complete() ? found : kExitUnusable; };
   if (!options.host.empty()) {
     const auto is_other = [&](const auto& each) { return !is_called(each.store, options.host); };
@@ -227,7 +227,7 @@ int run(Context& context, const VmsOptions& options) {
 }
 
 int run(Context& context, const WatchOptions& /*options*/) {
-  std::map<std::string, tools::Json> told;  // by host and UUID
+  std::map<std::string, tools::Json> told;  // keyed by host and UUID
   Fleet fleet(context.pools);
   do {
     fleet.look(false);

@@ -39,7 +39,7 @@ bool GrantSocket::hear() {
     process::Descriptor next(
         ::accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
     if (!next) break;
-    daemon_ = std::move(next);  // the one before is dead, or is being followed
+    daemon_ = std::move(next);  // the previous daemon has exited or is being replaced
     sent_ = {};
   }
   bool waits = false;

@@ -1,5 +1,5 @@
-// The replicator's end of the grant (daemon/transport/grant.hh), for a daemon with
-// `--durability quorum`.
+// The replicator's end of the socket over which it issues leases to a daemon that runs with
+// `--durability quorum`. daemon/transport/grant.hh describes the protocol.
 #pragma once
 
 #include <string>
@@ -12,23 +12,24 @@ namespace vxs::replication {
 
 class GrantSocket {
  public:
-  /// Listens at `<run_dir>/grant`, in the place of whoever did. Error: a system call's.
+  /// Listens on `<run_dir>/lease`, replacing any existing socket.
   [[nodiscard]] static tl::expected<GrantSocket, std::string> listen(const std::string& run_dir);
 
-  /// To poll.
+  /// Returns the descriptors to poll for input.
   [[nodiscard]] std::vector<int> descriptors() const;
-  /// Takes what has come, without waiting. True: somebody waits for records.
+  /// Accepts new connections and reads all pending messages without blocking. Returns true if the
+  /// daemon is waiting for records to be replicated.
   [[nodiscard]] bool hear();
-  /// To the daemon, if there is one that has not had it. Never waits: what it does not take, the
-  /// next grant says as well.
+  /// Sends `lease` if a daemon is connected and has not received it yet. Never blocks: a dropped
+  /// message is harmless, because the next lease supersedes it.
   void send(const Grant& grant);
-  /// The daemon has connected, and lives.
+  /// Returns whether a daemon is connected.
   [[nodiscard]] bool has_daemon() const noexcept { return static_cast<bool>(daemon_); }
 
  private:
   explicit GrantSocket(process::Descriptor listener) : listener_(std::move(listener)) {}
   process::Descriptor listener_, daemon_;
-  Grant sent_;  ///< to this daemon
+  Grant sent_;  ///< the last lease sent to the current daemon
 };
 
 }  // namespace vxs::replication

@@ -1,4 +1,4 @@
-// vxenstored-replicate: copies of Xenstores in etcd. See tools/man/vxenstored-replicate.8.
+// vxenstored-replicate replicates Xenstore to etcd. See tools/man/vxenstored-replicate.8.
 #include <fmt/format.h>
 
 #include <cstdio>
@@ -45,7 +45,7 @@ int run_command_line(int argc, char** argv) {
     std::fputs(options.error().text.c_str(), options.error().exit_code == 0 ? stdout : stderr);
     return options.error().exit_code;
   }
-  const Signals signals;  // before gRPC has threads
+  const Signals signals;  // must be created before gRPC starts its threads
   std::vector<Pool> pools;
   for (const PoolOptions& pool : options->pools) {
     auto etcd = connect(pool.etcd);
@@ -60,12 +60,12 @@ int run_command_line(int argc, char** argv) {
 }  // namespace vxs::replication
 
 int main(int argc, char** argv) {
-  // Where daemons are, which a user's PATH may not have.
+  // The daemons are installed in sbin directories, which a user's PATH may lack.
   const char* const path = std::getenv("PATH");
   const std::string wider =
       std::string(path == nullptr ? "/usr/bin:/bin" : path) + ":/usr/local/sbin:/usr/sbin:/sbin";
   setenv("PATH", wider.c_str(), 1);
-  // gRPC has several lines for each try of a connection, and none says what is wrong.
+  // gRPC logs several lines per connection attempt, and none of them explains the failure.
   setenv("GRPC_VERBOSITY", "NONE", 0);
   return vxs::replication::run_command_line(argc, argv);
 }

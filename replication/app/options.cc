@@ -1,4 +1,4 @@
-// Only this file includes CLI11.
+// CLI11 is confined to this file.
 #include "replication/app/options.hh"
 
 #include <fmt/format.h>
@@ -24,9 +24,9 @@ constexpr const char* kExitCodes =
     "Exit status:\n  0  Success\n  1  Nothing found, or the operation was refused\n  2  Invalid "
     "command line or configuration\n  3  etcd or the journal is unavailable\n";
 
-/// Keys of [replication] that are options of a subcommand.
+/// The keys in [replication] that are options of the `mirror` subcommand.
 constexpr std::array<std::string_view, 4> kCopyKeys{"vms", "vm-keys", "journal", "interval-ms"};
-/// Each of them is watched in each domain.
+/// Limited because each key needs one watch per domain.
 constexpr int kMostVmKeys = 16;
 
 std::string check_name(const std::string& name) {
@@ -35,7 +35,7 @@ std::string check_name(const std::string& name) {
          "': expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '-' or '.'";
 }
 
-/// Takes one value of a section [fleet.NAME].
+/// Applies one value from a [fleet.NAME] section to `pools`.
 void add_to_pool(const ConfigValue& value, std::vector<PoolOptions>& pools) {
   const std::string name = value.section.substr(value.section.find('.') + 1);
   if (const std::string wrong = check_name(name); !wrong.empty()) throw CLI::ConfigError(wrong);
@@ -55,11 +55,11 @@ void add_to_pool(const ConfigValue& value, std::vector<PoolOptions>& pools) {
   }
 }
 
-/// Gives CLI11 our sections of the daemon's configuration file, each key as the option of the same
-/// name. Those of [fleet.NAME] become `pools`.
+/// Presents our sections of vxenstored.toml to CLI11, mapping each key to the option of the same
+/// name. The [fleet.NAME] sections are stored in `pools` instead.
 class Sections final : public CLI::ConfigBase {
  public:
-  /// `etcd`: the option --etcd. Whoever gives it asks for that one alone.
+  /// `etcd` is the --etcd option. If it is given, the [fleet.NAME] sections are ignored.
   Sections(std::vector<PoolOptions>& pools, const CLI::Option& etcd) : pools_(pools), etcd_(etcd) {}
 
   std::vector<CLI::ConfigItem> from_config(std::istream& input) const override {
@@ -86,7 +86,7 @@ class Sections final : public CLI::ConfigBase {
       item.inputs = std::move(value.values);
       items.push_back(std::move(item));
     }
-    if (etcd_.count() > 0) pools_.clear();  // so far it can only be of the command line
+    if (etcd_.count() > 0) pools_.clear();  // at this point, only the command line can have set it
     return items;
   }
 
@@ -95,7 +95,7 @@ class Sections final : public CLI::ConfigBase {
   const CLI::Option& etcd_;
 };
 
-/// Of any pool: "host-a" or "paris/host-a".
+/// Validates a store name with an optional pool: "host-a" or "paris/host-a".
 std::string check_store(const std::string& name) {
   const std::size_t slash = name.find('/');
   if (slash == std::string::npos) return check_name(name);
@@ -103,7 +103,7 @@ std::string check_store(const std::string& name) {
   return wrong.empty() ? check_name(name.substr(slash + 1)) : wrong;
 }
 
-/// A node below a domain's home.
+/// Validates a node path relative to the domain path.
 std::string check_vm_key(const std::string& key) {
   std::string scratch;
   const bool good = !key.starts_with('/') &&
@@ -130,7 +130,7 @@ std::string host_name() {
   return name.data();
 }
 
-/// Options live here while CLI11 parses; only those of the subcommand that was given are returned.
+/// The variables that CLI11 parses into. Only the options of the selected subcommand are returned.
 struct Parsed {
   Options options;
   ClientOptions etcd;
@@ -426,7 +426,8 @@ void choose(const CLI::App& app, Parsed& parsed) {
   if (fleet->got_subcommand("bootstrap")) parsed.options.command = parsed.put;
 }
 
-/// Whom the command asks. Error: who has no address.
+/// Selects the pools that the command uses and fills in their default TLS settings. If a pool has
+/// no endpoint, the error is the name of its configuration section.
 tl::expected<void, std::string> choose_pools(Parsed& parsed) {
   Options& options = parsed.options;
   const bool asks_all = !std::holds_alternative<CopyOptions>(options.command) &&

@@ -1,4 +1,4 @@
-// The command line of vxenstored-replicate, and its sections of the configuration file, as values.
+// Parses the options of vxenstored-replicate from the command line and the configuration file.
 #pragma once
 
 #include <chrono>
@@ -12,66 +12,69 @@
 
 namespace vxs::replication {
 
-/// copy: this host's own store goes to etcd.
+/// `mirror`: mirrors this host's own store to etcd.
 struct CopyOptions {
-  bool vms = true;  ///< the VM list
+  bool vms = true;  ///< mirror the VM list
   std::vector<std::string> vm_keys{"name", "control/shutdown", "attr/vif/0/ipv4/0"};
   bool journal = false;
-  std::string journal_dir;  ///< empty: as the daemon has it
+  std::string journal_dir;  ///< empty to use the daemon's journal directory
   std::chrono::milliseconds interval{1000};
 };
-/// serve: a store that hosts share; this one serves it, or waits to.
+/// `serve`: serves an HA store as its leader, or stands by.
 struct ServeOptions {
   std::string store = "ha";
   std::string run_dir = "/run/vxenstored-ha";
   std::string state_dir = "/var/lib/vxenstored-ha";
   std::chrono::milliseconds ttl{1500};
-  std::string fence;  ///< a shell command, with {host} for the silent one; empty: none
+  /// shell command; {host} expands to the previous leader; empty to disable fencing
+  std::string fence;
   bool take_over = false;
 };
-/// fleet: lists the stores.
+/// `fleet`: lists the stores.
 struct ListOptions {
   bool json = false;
 };
-/// fleet vms: which VM runs where.
+/// `fleet vms`: lists the VMs and their hosts.
 struct VmsOptions {
-  std::string pattern;  ///< of names or UUIDs; empty: all
-  std::string host;     ///< empty: all
+  std::string pattern;  ///< glob for VM names or UUIDs; empty matches all
+  std::string host;     ///< empty for all hosts
   bool last_boot = false;
   bool json = false;
 };
-/// fleet watch: the same, as it changes.
+/// `fleet watch`: prints the VMs, then each change.
 struct WatchOptions {};
-/// fleet open: a private daemon on a copy.
+/// `fleet open`: starts a temporary daemon on a copy of a store.
 struct OpenOptions {
   std::string store;
-  std::vector<std::string> command;  ///< empty: a shell
+  std::vector<std::string> command;  ///< empty to start a shell
 };
-/// fleet put: a journal becomes a store in etcd.
+/// `fleet bootstrap`: creates an HA store in etcd from a journal.
 struct PutOptions {
   std::string store;
-  std::string journal_dir;               ///< empty: as the daemon has it
-  std::optional<std::uint64_t> replace;  ///< the epoch of the store that may be replaced
+  std::string journal_dir;               ///< empty to use the daemon's journal directory
+  std::optional<std::uint64_t> replace;  ///< overwrite an existing store that has this term
 };
 
-/// The etcd of a pool of hosts.
+/// The etcd cluster of one pool of hosts.
 struct PoolOptions {
-  std::string name;  ///< empty: that of the section [replication], or of the command line
+  std::string name;  ///< empty for the cluster from [replication] or the command line
   ClientOptions etcd;
 };
 
 struct Options {
-  /// One at least. `fleet` reads those of the sections [fleet.NAME], if there are any; all else
-  /// uses this host's.
+  /// Never empty. The `fleet` query commands use the [fleet.NAME] sections if there are any. All
+  /// other commands use this host's cluster.
   std::vector<PoolOptions> pools;
-  std::string name;    ///< this host's, and that of its own store
-  std::string config;  ///< the configuration file; empty: the default one, if there is one
+  std::string name;  ///< name of this host and of its store
+  /// path of the configuration file, which need not exist if it is the default
+  std::string config;
   std::variant<CopyOptions, ServeOptions, ListOptions, VmsOptions, WatchOptions, OpenOptions,
                PutOptions>
       command;
 };
 
-/// What to print instead, with a newline at its end, and the exit status.
+/// Returned instead of Options when no command should run: the newline-terminated text to print
+/// (help, version or a usage error) and the exit status.
 struct UsageEnd {
   int exit_code = 0;
   std::string text;

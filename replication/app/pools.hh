@@ -1,4 +1,4 @@
-// The etcd clusters that `vxs fleet` asks: one for each pool of hosts, all of them at once.
+// Concurrent queries to several etcd clusters, one per pool of hosts, for the `vxs fleet` commands.
 #pragma once
 
 #include <functional>
@@ -13,18 +13,20 @@
 namespace vxs::replication {
 
 struct Pool {
-  std::string name;  ///< empty: it is the only one
+  std::string name;  ///< empty if no [fleet.NAME] section is in use
   std::unique_ptr<Etcd> etcd;
 
-  /// A store's name among all pools: "paris/host-a"; without a pool's name "host-a".
+  /// Returns a store name qualified with the pool, e.g. "paris/host-a", or just "host-a" if the
+  /// pool has no name.
   [[nodiscard]] std::string name_of(std::string_view store) const;
 };
 
-/// Whether a user who says `wanted` means this store: "host-a" is one of that name in any pool.
+/// Returns whether the user's argument `requested` refers to the store. An argument without a pool,
+/// such as "host-a", matches that store in any pool.
 [[nodiscard]] bool is_called(std::string_view name_of_store, std::string_view wanted);
 
-/// What `ask` returns for each pool, in their order. It is called on a thread for each, so that
-/// none waits for another one that is silent.
+/// Calls `query` for each pool and returns the results in the order of `pools`. Each call runs on
+/// its own thread, so that an unreachable pool does not delay the others.
 template <typename Ask>
 auto ask_all(const std::vector<Pool>& pools, const Ask& ask) {
   using Answer = std::invoke_result_t<const Ask&, const Pool&>;
@@ -39,7 +41,7 @@ auto ask_all(const std::vector<Pool>& pools, const Ask& ask) {
   return answers;
 }
 
-/// Says on standard error that a pool did not answer. Returns the exit status for that.
+/// Reports on standard error that a pool cannot be queried, and returns the exit status.
 int report_silent(const Pool& pool, const std::string& why);
 
 }  // namespace vxs::replication

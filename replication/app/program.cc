@@ -46,7 +46,8 @@ std::vector<std::string> environment_of(const Command& command) {
   return result;
 }
 
-/// Between fork and exec: only what a process with threads may do there.
+/// Runs in the child between fork() and exec(). The parent is multithreaded, so only
+/// async-signal-safe calls are allowed.
 [[noreturn]] void become(char** argv, char** envp, int output, bool outlives_us) noexcept {
   if (!outlives_us) ::prctl(PR_SET_PDEATHSIG, SIGKILL);
   sigset_t none;

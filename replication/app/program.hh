@@ -1,4 +1,4 @@
-// A program that runs beside this one, and the signals that this one gets.
+// Operating system wrappers for the replicator: child processes, signals, clocks and polling.
 #pragma once
 
 #include <sys/types.h>
@@ -14,26 +14,27 @@
 namespace vxs::replication {
 
 struct Command {
-  std::vector<std::string> arguments;  ///< the first is the program, looked up in PATH
-  std::vector<std::pair<std::string, std::string>> environment{};  ///< besides this process's
-  bool outlives_us = false;  ///< not killed when this process's main thread ends
-  std::string output{};      ///< a file that standard output and error are appended to; empty: ours
+  std::vector<std::string> arguments;  ///< argv; the program is looked up in PATH
+  /// added to the inherited environment
+  std::vector<std::pair<std::string, std::string>> environment{};
+  bool outlives_us = false;  ///< if false, the child is killed when the parent's main thread exits
+  std::string output{};      ///< file to append stdout and stderr to; empty to inherit them
 };
 
-/// Killed in the destructor.
+/// A child process. The destructor kills it if it is still running.
 class Program {
  public:
-  /// A program that cannot be run shows as exit status 127.
+  /// Starts the command. If it cannot be executed, wait() returns 127.
   explicit Program(const Command& command);
   ~Program();
   Program(const Program&) = delete;
   Program& operator=(const Program&) = delete;
 
-  /// Readable when it has ended.
+  /// Returns a descriptor that becomes readable when the child exits.
   [[nodiscard]] int fd() const noexcept { return end_.get(); }
   void signal(int number) const noexcept;
-  /// Waits so long; nothing: it still runs. Else the exit status, 128 and the signal's number if
-  /// one ended it.
+  /// Waits for the child to exit and returns its exit status, or 128 plus the signal number if it
+  /// was killed. Returns nullopt on timeout. A negative `timeout` waits indefinitely.
   std::optional<int> wait(std::chrono::milliseconds patience);
 
  private:
@@ -42,25 +43,26 @@ class Program {
   std::optional<int> status_;
 };
 
-/// SIGTERM, SIGINT and SIGHUP as a descriptor. Make it before any thread: threads inherit the mask.
+/// Receives SIGTERM, SIGINT and SIGHUP through a signalfd. Create it before starting any thread,
+/// because threads inherit the signal mask.
 class Signals {
  public:
   Signals();
-  /// Readable when one came.
+  /// Returns a descriptor that is readable while a signal is pending.
   [[nodiscard]] int fd() const noexcept { return fd_.get(); }
-  /// True: one came. Never waits.
+  /// Consumes one pending signal without blocking. Returns false if there is none.
   [[nodiscard]] bool take() const noexcept;
 
  private:
   process::Descriptor fd_;
 };
 
-/// CLOCK_BOOTTIME.
+/// Reads CLOCK_BOOTTIME.
 [[nodiscard]] Time now() noexcept;
-/// "2026-12-19T23:00:01Z".
+/// Returns the wall-clock time in UTC, e.g. "2026-12-19T23:00:01Z".
 [[nodiscard]] std::string clock_text();
 
-/// Waits until one of these can be read, or until then.
+/// Waits until one of the descriptors is readable or `deadline` passes, but at most 60 seconds.
 void wait_for(const std::vector<int>& descriptors, Time until) noexcept;
 
 }  // namespace vxs::replication

@@ -1,4 +1,5 @@
-// vxenstored-replicate serve
+// `vxenstored-replicate serve`: serves an HA store while this host is the leader, and stands by
+// otherwise.
 #include <fmt/format.h>
 #include <spdlog/spdlog.h>
 
@@ -19,11 +20,11 @@
 namespace vxs::replication {
 namespace {
 
-/// For a daemon that was told to end, or whose grant's socket is closed.
+/// Time allowed for the daemon to exit after SIGTERM or after its lease socket is closed.
 constexpr Time kEndPatience = std::chrono::seconds(10);
 constexpr Time kAfterFailure = std::chrono::minutes(1);
 constexpr Time kBetweenNotes = std::chrono::seconds(1);
-/// A supervisor that ended is started again so often before the store is left to others.
+/// This host resigns after the supervisor has exited this many times in quick succession.
 constexpr int kTries = 3;
 
 class ServingHost final : public Host {
@@ -47,7 +48,7 @@ class ServingHost final : public Host {
     wait_for(watched, std::min(until, give_up_at_));
     if (context_.signals.take()) begin_to_end(writer);
     if (socket_ && socket_->hear()) writer.wake();
-    // A daemon that has just connected says nothing before it has a grant.
+    // A daemon that has just connected sends nothing until it has received a lease.
     if (socket_) socket_->send(writer.grant());
     if (supervisor_) look_after_supervisor(writer);
     if (now() >= give_up_at_) {
@@ -67,7 +68,8 @@ class ServingHost final : public Host {
     }
     spdlog::info("running fence command: {}", command);
     Program program({.arguments = {"/bin/sh", "-c", command}});
-    // It ends when this program is to end, which attend() then hears of.
+    // A termination signal interrupts the wait, and the command is then killed. The signal stays
+    // pending for process_events().
     std::vector<pollfd> ends{{.fd = program.fd(), .events = POLLIN, .revents = 0},
                              {.fd = context_.signals.fd(), .events = POLLIN, .revents = 0}};
     while (::poll(ends.data(), ends.size(), -1) < 0) {
@@ -88,11 +90,12 @@ class ServingHost final : public Host {
 
   void stop() override { end_daemon(); }
 
-  /// Error: why the daemon cannot serve this store.
+  /// Returns an error if the daemon could not serve the store.
   [[nodiscard]] const tl::expected<void, std::string>& outcome() const noexcept { return outcome_; }
 
  private:
-  /// What nobody may fall behind, also if this host never serves.
+  /// Saves the newest leader key, even on a standby host, so that a rollback of etcd can be
+  /// detected.
   void remember(const WriterKey& key) {
     if (key.epoch > waits_for_ && key.host != context_.options.name) {
       spdlog::info("{} is the leader of store '{}' (term {}); standing by", key.host,
@@ -117,15 +120,15 @@ class ServingHost final : public Host {
     auto socket = GrantSocket::listen(options_.run_dir);
     if (!socket) return tl::unexpected(socket.error());
     socket_ = *std::move(socket);
-    Command command{
-        .arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork", "--durability",
-                      "quorum", "--xen", "off", "--on-reboot",
-                      "restore",  // whatever the file says of the host's own
-                      "--pid-file", options_.run_dir + "/pid", "--state-dir", options_.state_dir,
-                      "--journal-dir", directories_.journal()},
-        .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
-                        {"XENSTORED_PATH", options_.run_dir + "/socket"}},
-        .outlives_us = true};  // it ends with the grant's socket, and its daemon with it
+    // --on-reboot overrides the configuration file, whose setting is for the host's own store. The
+    // supervisor may outlive this process: it and its daemon exit when the lease socket is closed.
+    Command command{.arguments = {"vxenstored-supervise", "--", "vxenstored", "--no-fork",
+                                  "--durability", "quorum", "--xen", "off", "--on-reboot",
+                                  "restore", "--pid-file", options_.run_dir + "/pid", "--state-dir",
+                                  options_.state_dir, "--journal-dir", directories_.journal()},
+                    .environment = {{"XENSTORED_RUNDIR", options_.run_dir},
+                                    {"XENSTORED_PATH", options_.run_dir + "/socket"}},
+                    .outlives_us = true};
     if (std::filesystem::exists(context_.options.config)) {
       command.arguments.insert(command.arguments.end(), {"--config", context_.options.config});
     }
@@ -138,7 +141,7 @@ class ServingHost final : public Host {
     const auto status = supervisor_->wait(std::chrono::milliseconds(0));
     if (!status) return;
     supervisor_.reset();
-    socket_.reset();  // a daemon that outlived its supervisor ends as well
+    socket_.reset();  // makes a daemon that outlived its supervisor exit too
     if (is_ending_) return writer.resign();
     if (now() - started_at_ > kEndPatience) tries_ = 0;
     spdlog::error("vxenstored-supervise exited with status {}", *status);
@@ -151,13 +154,14 @@ class ServingHost final : public Host {
     give_up_at_ = std::min(give_up_at_, now() + kEndPatience);
     if (supervisor_) {
       if (!socket_->has_daemon()) return end_daemon(), writer.resign();
-      supervisor_->signal(SIGTERM);  // copying goes on: its last replies wait for it
+      // Keep replicating, because the daemon's last replies wait for their records.
+      supervisor_->signal(SIGTERM);
     } else {
       writer.resign();
     }
   }
 
-  /// Others may have more luck.
+  /// Stops the daemon and resigns, so that another host can try to serve the store.
   void fail(Writer& writer, const std::string& why) {
     outcome_ = tl::unexpected(why);
     is_ending_ = true;
@@ -183,9 +187,9 @@ class ServingHost final : public Host {
   int tries_ = 0;
   bool is_ending_ = false;
   tl::expected<void, std::string> outcome_;
-  WriterKey seen_;  ///< as remembered
+  WriterKey seen_;  ///< the key that was last saved
   Time remember_at_ = Time::min();
-  std::uint64_t waits_for_ = 0;  ///< the epoch that was told of last
+  std::uint64_t waits_for_ = 0;  ///< the highest term handled by record_leader()
 };
 
 }  // namespace
@@ -221,7 +225,8 @@ int run(Context& context, const ServeOptions& options) {
   logging::stop();
   if (!ended) return report(kExitRefused, ended.error());
   if (host.outcome()) return kExitOk;
-  // Others try meanwhile. Whoever starts this program again would only have the same lines again.
+  // Let other hosts try first. An immediate restart by the service manager would only repeat the
+  // same errors.
   report(kExitUnusable,
          host.outcome().error() + "; resigning, and waiting 1 minute before exiting");
   wait_for({context.signals.fd()}, now() + kAfterFailure);

@@ -1,4 +1,4 @@
-// The directories of a shared store's daemon on this host.
+// Manages the local directories of an HA store's daemon.
 #pragma once
 
 #include <string>
@@ -8,18 +8,19 @@
 namespace vxs::replication {
 
 struct SharedDirectories {
-  std::string run, state;  ///< of the daemon
+  std::string run, state;  ///< the daemon's run and state directories
   [[nodiscard]] std::string journal() const { return run + "/journal"; }
-  /// The newest writer that this host has seen.
+  /// Path of the file that holds the newest leader key that this host has seen.
   [[nodiscard]] std::string seen() const { return state + "/last-leader"; }
 };
 
-/// Returns once no daemon of this store runs here any more: its directories are not locked. Error:
-/// one still does after `patience`, and who it is.
+/// Waits until no daemon holds the locks on the state and journal directories, creating the
+/// directories if necessary. Fails after `timeout`; the message identifies the lock holder.
 [[nodiscard]] tl::expected<void, std::string> wait_for_daemon_to_end(
     const SharedDirectories& directories, Time patience);
 
-/// Puts `<journal>.new` in the place of the journal, which stays as `<journal>.was`.
+/// Replaces the journal directory with `<journal>.new`, keeping the previous one as
+/// `<journal>.old`.
 [[nodiscard]] tl::expected<void, std::string> install_journal(const SharedDirectories& directories);
 
 }  // namespace vxs::replication

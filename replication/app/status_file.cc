@@ -13,13 +13,14 @@ namespace vxs::replication {
 namespace {
 
 constexpr Time kStatusPace = std::chrono::seconds(1);
-/// Errors have texts of etcd's own.
+/// Limits the number of distinct errors, because etcd can return arbitrary messages.
 constexpr std::size_t kMostKinds = 8;
 
 double seconds(Time time) { return std::chrono::duration<double>(time).count(); }
 double milliseconds(Time time) { return 1000 * seconds(time); }
 
-/// "etcd at 10.0.0.1:2379: Deadline Exceeded": which member it was does not matter here.
+/// Reduces an error such as "etcd at 10.0.0.1:2379: Deadline Exceeded" to its cause, without the
+/// member's address or any advice.
 std::string kind_of(const std::string& error) {
   const std::size_t member = error.find(": ");
   const std::string kind = member == std::string::npos ? error : error.substr(member + 2);

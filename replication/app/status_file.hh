@@ -1,5 +1,6 @@
-// What `vxs status` shows of a replicator: a file beside the store's socket, with a line for each
-// value. The daemon cannot tell it, because a shared store answers nobody while etcd has no quorum.
+// Writes the replicator's status for `vxs status`, as "key: value" lines in a file next to the
+// store's socket. The daemon cannot report this status, because an HA store sends no replies while
+// etcd has no quorum.
 #pragma once
 
 #include <cstdint>
@@ -12,30 +13,30 @@ namespace vxs::replication {
 
 class StatusFile {
  public:
-  /// `directory` is that of the socket; empty: nothing is written.
+  /// `directory` is the directory of the store's socket. If it is empty, no file is written.
   explicit StatusFile(const std::string& directory);
   /// Removes the file.
   ~StatusFile();
   StatusFile(const StatusFile&) = delete;
   StatusFile& operator=(const StatusFile&) = delete;
 
-  /// A transaction was done, and took so long.
+  /// Records the latency of a transaction that etcd has processed.
   void committed(Time took);
-  /// etcd, or the way to it, said this.
+  /// Counts an error from etcd or the network.
   void failed(const std::string& error);
-  /// This host took the store over from another one.
+  /// Counts a failover to this host.
   void took_over() { ++takeovers_; }
-  /// Writes the file, once a second at most. `trouble`: why nothing can be written to etcd; empty:
-  /// it can.
+  /// Rewrites the file, at most once per second. `outage` describes why etcd is unavailable, and is
+  /// empty if it is available.
   void keep(const Writer& writer, const std::string& trouble);
 
  private:
   [[nodiscard]] std::string text(const Writer& writer, const std::string& trouble, Time now) const;
 
-  const std::string path_;  ///< empty: none
+  const std::string path_;  ///< empty if disabled
   Time written_at_ = Time::min();
   std::uint64_t takeovers_ = 0, transactions_ = 0;
-  Time took_{}, longest_{};  ///< of the transactions since the file was written with some
+  Time took_{}, longest_{};  ///< since the file was last written
   std::map<std::string, std::uint64_t> errors_;
 };
 

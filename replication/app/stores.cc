@@ -22,7 +22,8 @@ tl::expected<std::optional<StoreEntry>, std::string> find_store(Etcd& etcd,
 
 tl::expected<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd) {
   std::vector<StoreEntry> stores;
-  // From each store to the next one, past the thousands of keys that a journal has.
+  // Read one key per store and then skip to the next store, because a journal can have thousands of
+  // keys.
   for (std::string from(kStores);;) {
     const auto page = etcd.read(
         {.from = from, .to = end_of_prefix(kStores), .limit = 1, .revision = 0, .keys_only = true});

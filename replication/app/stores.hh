@@ -1,4 +1,4 @@
-// The stores that etcd knows.
+// Looks up the stores in etcd.
 #pragma once
 
 #include <optional>
@@ -12,12 +12,13 @@ namespace vxs::replication {
 
 struct StoreEntry {
   std::string name;
-  std::int64_t revision = 0;  ///< of its key `writer`
+  std::int64_t revision = 0;  ///< etcd revision of the leader key
   WriterKey writer;
 };
-/// By name. Without reading any journal. Error: etcd does not answer.
+/// Returns all stores in key order, without reading their journals. Fails if etcd is unreachable or
+/// a store has an unsupported format.
 [[nodiscard]] tl::expected<std::vector<StoreEntry>, std::string> list_stores(Etcd& etcd);
-/// Nothing: there is none.
+/// Returns nullopt if the store does not exist.
 [[nodiscard]] tl::expected<std::optional<StoreEntry>, std::string> find_store(
     Etcd& etcd, const std::string& name);
 

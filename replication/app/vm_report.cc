@@ -19,7 +19,8 @@ std::string running_boot() {
   return boot;
 }
 
-/// The name tells whether a VM migrates (fleet_vms.hh), so every list has it.
+/// Adds the `name` node if it is missing. It is needed to recognise migrating VMs (see
+/// fleet_vms.hh).
 std::vector<std::string> with_name(std::vector<std::string> nodes) {
   if (std::ranges::find(nodes, "name") == nodes.end()) nodes.emplace_back("name");
   return nodes;
@@ -43,7 +44,7 @@ void VmReport::step(Writer& writer) {
 
 bool VmReport::adopt() {
   const auto page = etcd_.read({.from = list_.prefix(), .to = end_of_prefix(list_.prefix())});
-  if (!page) return false;  // at the writer's next answer again
+  if (!page) return false;  // the next step() retries
   list_.adopt(page->keys);
   return is_adopted_ = true;
 }

@@ -1,4 +1,4 @@
-// Keeps the VM list of this host in etcd, along with its writer's transactions.
+// Publishes this host's VM list to etcd by passing the changes to the Leader, which commits them.
 #pragma once
 
 #include <optional>
@@ -14,14 +14,16 @@ namespace vxs::replication {
 
 class VmReport {
  public:
-  /// `nodes`: of each domain (VmEntry::nodes). Begins to follow the host's Xenstore.
+  /// Starts monitoring the host's Xenstore. `nodes` are the nodes to publish for each domain (see
+  /// VmEntry::nodes). `etcd` must outlive this object.
   VmReport(Etcd& etcd, const std::string& store, std::vector<std::string> nodes);
 
-  /// Readable when step() has something to do.
+  /// Returns a descriptor that becomes readable when step() has work to do.
   [[nodiscard]] int fd() const noexcept { return host_.fd(); }
-  /// After each wait and each answer of etcd: gives the writer what changed.
+  /// Queues any pending changes on `leader`. Call this after every wait and every reply from etcd.
   void step(Writer& writer);
-  /// Another one was the writer, so etcd's keys have to be read again.
+  /// Makes step() reload the keys from etcd. Call this after losing leadership, because another
+  /// replicator may have changed them.
   void forget() noexcept { is_adopted_ = false; }
 
  private:
@@ -31,7 +33,7 @@ class VmReport {
   Etcd& etcd_;
   HostDomains host_;
   VmList list_;
-  std::optional<Domains> newest_;  ///< that `list_` does not have yet
+  std::optional<Domains> newest_;  ///< an update that has not been applied to `list_` yet
   bool is_adopted_ = false;
   XenstoreNote daemon_;
 };

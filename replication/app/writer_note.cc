@@ -37,7 +37,8 @@ std::optional<WriterKey> WriterNote::last() const { return read_writer_key(path_
 
 void WriterNote::keep(const WriterKey& key) {
   if (key.epoch == epoch_ && now() - written_at_ < kPace) return;
-  if (!write_writer_key(path_, key)) return;  // the directory is gone: so is what the note says
+  // the directory is gone, so the marker would be meaningless
+  if (!write_writer_key(path_, key)) return;
   epoch_ = key.epoch;
   written_at_ = now();
 }

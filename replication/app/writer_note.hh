@@ -1,5 +1,6 @@
-// What the writer of a journal directory put into etcd last, in the directory's file `.writer`: the
-// next replicator goes on from there, because etcd's copy is known to be of this very directory.
+// The `.leader` file in a journal directory, which holds the last leader key that was committed
+// from that directory. If it matches the key in etcd, the journal in etcd came from this directory,
+// and a restarted replicator can resume without transferring it again.
 #pragma once
 
 #include <optional>
@@ -10,19 +11,21 @@
 
 namespace vxs::replication {
 
-/// Nothing: there is no such file, or it has no writer's key.
+/// Reads a leader key from a file. Returns nullopt if the file is missing or invalid.
 [[nodiscard]] std::optional<WriterKey> read_writer_key(const std::string& path);
-/// Replaces the file. False: it could not, because the directory is gone, say.
+/// Atomically replaces the file. Returns false on failure, for example if the directory has been
+/// removed.
 bool write_writer_key(const std::string& path, const WriterKey& key);
 
 class WriterNote {
  public:
-  /// Also makes sure that there is one replicator for the directory, by a lock on
-  /// `<directory>.replicator`. Error: another process has it; the directory's parent is not there.
+  /// Locks `<directory>.replicator` for the lifetime of the object, so that only one replicator
+  /// uses the directory. Fails if another process holds the lock or the parent directory does not
+  /// exist.
   [[nodiscard]] static tl::expected<WriterNote, std::string> open(const std::string& directory);
 
   [[nodiscard]] std::optional<WriterKey> last() const;
-  /// Writes it, several times a second at most.
+  /// Saves `key`. Within one term, the file is rewritten at most every 200 ms.
   void keep(const WriterKey& key);
 
  private:
@@ -30,7 +33,7 @@ class WriterNote {
       : path_(std::move(path)), lock_(std::move(lock)) {}
   std::string path_;
   process::FileLock lock_;
-  std::uint64_t epoch_ = 0;  ///< as written
+  std::uint64_t epoch_ = 0;  ///< the term that was last saved
   Time written_at_{};
 };
 

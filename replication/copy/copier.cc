@@ -12,9 +12,10 @@
 namespace vxs::replication {
 namespace {
 
-/// Of records in one transaction. 1 MiB takes etcd 100 ms, in which no reply can leave.
+/// Maximum size of the records in one transaction. etcd takes 100 ms to commit 1 MiB, and no reply
+/// can be released during that time.
 constexpr std::uint64_t kRecordBytes = 4 * kPieceBytes;
-/// etcd takes 128 operations at most.
+/// etcd accepts at most 128 operations per transaction.
 constexpr std::size_t kMostPieces = 60, kMostRemovals = 60;
 
 }  // namespace
@@ -28,7 +29,8 @@ tl::expected<void, std::string> Copier::adopt(const std::vector<KeyValue>& keys)
     if (!piece)
       return tl::unexpected(
           fmt::format("invalid etcd key {}: expected a journal chunk (FILE/OFFSET)", key.key));
-    // How long the last piece of a segment is does not show, so it is written once more.
+    // The listing has no values, so the length of a segment's last chunk is unknown. Setting `end`
+    // to the start of that chunk makes next() upload it again.
     const auto [copy, is_new] =
         copied_.try_emplace(piece->file, Copy{.begin = piece->offset, .end = piece->offset});
     copy->second.end = piece->offset;
@@ -72,12 +74,12 @@ void Copier::confirm() {
   complete_ = waiting_complete_;
 }
 
-/// By name. Looks at the newest first: when a segment begins, the one before it does not grow any
-/// more, so that no record between two of them is missed.
+/// Returns the journal files sorted by name. They are opened newest first: a segment stops growing
+/// once its successor exists, so this order cannot miss a record between two segments.
 store::IoResult<Copier::Files> Copier::open_files(Step& step) const {
   auto names = env_.list_directory(directory_);
   if (!names) return tl::unexpected(names.error());
-  std::sort(names->begin(), names->end(), std::greater<>());  // numbers have leading zeros
+  std::sort(names->begin(), names->end(), std::greater<>());  // the numbers are zero-padded
   Files files;
   for (const std::string& name : *names) {
     if (!store::parse_segment_name(name) && !store::parse_checkpoint_name(name)) continue;
@@ -85,7 +87,7 @@ store::IoResult<Copier::Files> Copier::open_files(Step& step) const {
     if (file) {
       files.emplace_back(name, *std::move(file));
     } else if (file.error().code == ENOENT) {
-      step.complete = false;  // it went meanwhile: the next look at the directory tells more
+      step.complete = false;  // deleted since the listing; the next call lists again
     } else {
       return tl::unexpected(file.error());
     }
@@ -104,11 +106,12 @@ void Copier::remove_gone(Step& step, const Files& files) const {
   }
 }
 
-/// The last record that a successor finds: from the newest complete checkpoint, or from where the
-/// state began empty, without a hole.
+/// Returns the last sequence number that recovery would reach from these files. Recovery starts at
+/// the newest complete checkpoint, or at a segment that starts from an empty store, and stops at
+/// the first gap.
 Seq Copier::reached(const Copies& copies) {
   Seq seq = 0;
-  for (const auto& [name, copy] : copies) {  // checkpoints come first
+  for (const auto& [name, copy] : copies) {  // checkpoint names sort before segment names
     if (const auto covered = store::parse_checkpoint_name(name)) {
       if (copy.begin == 0) seq = std::max(seq, *covered);
     } else if (copy.records.seq > seq &&
@@ -119,9 +122,12 @@ Seq Copier::reached(const Copies& copies) {
   return seq;
 }
 
-/// A complete checkpoint stays: the daemon writes one again under the same name, but the state
-/// after one record is always the same. Everything else that was replaced goes first, because etcd
-/// refuses a transaction that removes a key and writes it.
+/// If the file has been replaced by another one with the same name, schedules the deletion of its
+/// chunks and returns true. The new file is uploaded in a later batch, because etcd rejects a
+/// transaction that both deletes and puts a key.
+///
+/// A complete checkpoint is never deleted here. The daemon may rewrite it under the same name, but
+/// the state at a given sequence number is always the same.
 bool Copier::is_replaced(Step& step, const std::string& name, const JournalFile& file) const {
   const auto copy = step.after.find(name);
   if (copy == step.after.end() || copy->second.identity == file.identity) return false;
@@ -130,7 +136,7 @@ bool Copier::is_replaced(Step& step, const std::string& name, const JournalFile&
   step.batch.removed.push_back(prefix_ + name + "/");
   step.after.erase(copy);
   step.complete = false;
-  step.room = 0;  // records of later segments come after these
+  step.room = 0;  // later segments must wait for this one
   return true;
 }
 
@@ -141,7 +147,8 @@ store::IoResult<void> Copier::add_records(Step& step, const std::string& name,
   copy.identity = file.identity;
   copy.opening = file.opening;
   while (copy.end < file.bytes && step.batch.puts.size() < kMostPieces) {
-    // Never less than etcd may have of this piece already.
+    // Never shorten a chunk to fit the budget: etcd may already hold a longer chunk at this offset,
+    // which the put would truncate.
     const std::uint64_t size = std::min(file.bytes - copy.end, kPieceBytes);
     if (size > step.room) break;
     if (auto added = add_piece(step, name, file, copy.end, copy.end + size); !added) {
@@ -152,7 +159,7 @@ store::IoResult<void> Copier::add_records(Step& step, const std::string& name,
   }
   if (copy.end < file.bytes) {
     step.complete = false;
-    step.room = 0;  // records of later segments come after these
+    step.room = 0;  // later segments must wait for this one
   }
   return copy.records.advance(*file.file, std::min(copy.end, file.bytes));
 }

@@ -1,5 +1,5 @@
-// Decides what has to go to etcd next, so that etcd always holds what recovery needs: a journal
-// directory and what etcd has of it go in, and the next transaction's changes come out.
+// Mirrors a journal directory to etcd. JournalMirror compares the local files with the chunks that
+// etcd already holds and computes the changes for the next transaction. It does no network I/O.
 #pragma once
 
 #include <map>
@@ -13,56 +13,64 @@
 
 namespace vxs::replication {
 
-/// What one transaction changes below the copy's prefix.
+/// The key changes to make in one etcd transaction.
 struct Batch {
-  std::vector<std::string> removed;  ///< prefixes of keys
+  std::vector<std::string> removed;  ///< key prefixes to delete
   std::vector<Transaction::Put> puts;
-  Seq seq = 0;                   ///< etcd has all records up to this one then
-  bool has_all_records = false;  ///< that were in the directory; checkpoints may follow
-  bool is_complete = false;      ///< etcd has all files as they were
+  Seq seq = 0;  ///< once committed, etcd has all records up to this one
+  /// Once committed, etcd has every record in the directory. Checkpoint data may still be missing.
+  bool has_all_records = false;
+  bool is_complete = false;  ///< once committed, etcd has every file in full
   [[nodiscard]] bool empty() const noexcept { return removed.empty() && puts.empty(); }
 };
 
-/// - Records go before checkpoints, because replies may wait for records.
-/// - A checkpoint goes up from its end, so that one without its beginning is not complete.
-/// - The copy of a file that is gone goes once all files that are there are copied.
+/// Orders the uploads so that etcd holds a recoverable journal after every transaction:
+/// - Records are uploaded before checkpoints, because replies may be waiting for them.
+/// - A checkpoint is uploaded from its last chunk to its first, so it is complete exactly when the
+///   chunk at offset 0 exists.
+/// - A file that was deleted locally is deleted from etcd only after all remaining files have been
+///   uploaded.
+///
+/// Not thread-safe.
 class Copier {
  public:
-  /// `prefix` is that of the journal's keys in etcd, with a slash at its end. `env` has to live as
-  /// long.
+  /// `prefix` is the etcd key prefix of the journal, including the trailing slash. `env` must
+  /// outlive this object.
   Copier(store::Env& env, std::string directory, std::string prefix);
 
-  /// Before the first next(): etcd has these pieces, which an earlier copier made of this very
-  /// directory. Error: a key that is none of a journal.
+  /// Resumes from the chunks that an earlier JournalMirror uploaded from the same directory. Call
+  /// this before the first next(). Fails if a key is not a valid chunk name.
   [[nodiscard]] tl::expected<void, std::string> adopt(const std::vector<KeyValue>& keys);
-  /// Instead: the directory was restored from this.
+  /// Resumes from the chunks that the directory has just been restored from.
   void adopt(const Extents& restored);
 
-  /// What the next transaction has to do; at most 256 KiB of records and 64 KiB of a checkpoint.
-  /// Empty: etcd has all there is. The same again, and more, until confirm() is called.
+  /// Returns the next batch, with at most 256 KiB of records and 64 KiB of checkpoint data. The
+  /// batch is empty if etcd is up to date. Until confirm() is called, later batches repeat these
+  /// changes.
   [[nodiscard]] store::IoResult<Batch> next();
-  /// The transaction with what next() returned last is done.
+  /// Records that the batch from the last next() has been committed.
   void confirm();
 
-  /// After confirm(): etcd has every file as it was at the last next().
+  /// Returns whether the last confirmed batch brought every file in etcd up to date.
   [[nodiscard]] bool is_complete() const noexcept { return complete_; }
-  /// etcd has all records up to this one, as records or in a complete checkpoint.
+  /// Returns the sequence number up to which etcd has all changes, either as records or in a
+  /// complete checkpoint.
   [[nodiscard]] Seq seq() const { return reached(copied_); }
 
  private:
-  /// What etcd has of a file: its bytes from `begin` to `end`.
+  /// The part of a file that is stored in etcd: the byte range [begin, end).
   struct Copy {
-    std::uint32_t identity = 0;  ///< 0: not known
+    std::uint32_t identity = 0;  ///< JournalFile::identity, or 0 if unknown
     std::uint64_t begin = 0, end = 0;
     store::SegmentOpening opening{};
     RecordCursor records{};
   };
   using Copies = std::map<std::string, Copy>;
-  /// One transaction in the making.
+  /// The state of a batch under construction.
   struct Step {
     Batch batch;
     Copies after;
-    std::uint64_t room = 0;  ///< bytes of records that still fit
+    std::uint64_t room = 0;  ///< remaining space for records, in bytes
     bool complete = true;
   };
   using Files = std::vector<std::pair<std::string, JournalFile>>;
@@ -82,8 +90,8 @@ class Copier {
 
   store::Env& env_;
   const std::string directory_, prefix_;
-  Copies copied_;   ///< what etcd has
-  Copies waiting_;  ///< the same once the last batch is done
+  Copies copied_;   ///< the current contents of etcd
+  Copies waiting_;  ///< the contents once the last batch is committed
   bool waiting_complete_ = false, complete_ = false;
 };
 

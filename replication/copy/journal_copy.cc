@@ -12,10 +12,10 @@ namespace vxs::replication {
 namespace {
 
 constexpr std::size_t kOffsetDigits = 10;
-/// Both kinds of files have the checksum of their first 252 bytes there. It covers a segment's
-/// nonce, and a checkpoint's time.
+/// In both segments and checkpoints, this offset holds the checksum of the preceding 252 bytes. It
+/// identifies the file because it covers a segment's nonce or a checkpoint's timestamp.
 constexpr std::size_t kIdentityOffset = 252;
-/// Of a segment, up to and with its published length.
+/// Size of a segment header up to and including the published length.
 constexpr std::size_t kHeadBytes = store::kPublishedOffset + sizeof(std::uint64_t);
 
 bool is_journal_file(std::string_view name) {
@@ -52,7 +52,7 @@ store::IoResult<JournalFile> open_journal_file(store::Env& env, const std::strin
   if (const auto read = result.file->read_at(0, kHeadBytes, head); !read) {
     return tl::unexpected(read.error());
   }
-  // Nothing to copy where the header is not complete.
+  // A file with an incomplete header has nothing to upload yet.
   if (head.size() < store::kIdentityBytes) return result;
   result.identity = store::load_le<std::uint32_t>(head.data() + kIdentityOffset);
   if (!store::parse_segment_name(name)) {
@@ -69,7 +69,7 @@ store::IoResult<JournalFile> open_journal_file(store::Env& env, const std::strin
 
 store::IoResult<void> RecordCursor::advance(store::EnvFile& segment, std::uint64_t end) {
   if (next == 0) next = store::kSegmentHeaderBytes;
-  std::string part;  // of the segment, from `begin`
+  std::string part;  // segment data starting at offset `begin`
   std::uint64_t begin = next;
   while (next + store::kFrameHeaderBytes <= end) {
     if (next + store::kFrameHeaderBytes > begin + part.size()) {
@@ -77,7 +77,7 @@ store::IoResult<void> RecordCursor::advance(store::EnvFile& segment, std::uint64
       if (auto read = segment.read_at(begin, std::min(end - begin, kPieceBytes), part); !read) {
         return read;
       }
-      if (part.size() < store::kFrameHeaderBytes) break;  // the file was cut
+      if (part.size() < store::kFrameHeaderBytes) break;  // the file was truncated
     }
     const char* const header = part.data() + (next - begin);
     const std::uint64_t bytes = store::framed_bytes(header);

@@ -1,5 +1,6 @@
-// How a journal directory looks in etcd: pieces of its files, each under the offset where it
-// begins.
+// The layout of a journal directory in etcd, and helpers for reading journal files. Each file is
+// split into chunks, and each chunk is stored under a key made of the file name and the chunk's
+// offset. docs/internals/journal-format.md describes the files themselves.
 #pragma once
 
 #include <cstdint>
@@ -15,48 +16,52 @@
 
 namespace vxs::replication {
 
-/// Most bytes of one key. etcd refuses transactions above 1.5 MiB, and delays others' behind large
-/// ones.
+/// Maximum size of a chunk. etcd rejects transactions larger than 1.5 MiB, and large transactions
+/// delay its other clients.
 inline constexpr std::uint64_t kPieceBytes = 64 << 10;
 
 struct PieceName {
   std::string file;
   std::uint64_t offset = 0;
 };
-/// "segment-0000000007/0000010000": the offset has ten hexadecimal digits, so that keys are in the
-/// order of the bytes.
+/// Formats a chunk name, such as "segment-0000000007/0000010000". The offset has ten hexadecimal
+/// digits, so that the keys sort in file order.
 [[nodiscard]] std::string to_text(const PieceName& name);
-/// Nothing for what to_text() does not write.
+/// The inverse of format_chunk_name(). Returns nullopt if `text` is not a valid chunk name.
 [[nodiscard]] std::optional<PieceName> parse_piece_name(std::string_view text);
 
-/// An open segment or checkpoint, as far as its bytes are final.
+/// An open segment or checkpoint file.
 struct JournalFile {
   std::unique_ptr<store::EnvFile> file;
-  std::uint64_t bytes = 0;        ///< 0: nothing to copy yet. Of a segment: the published length
-  std::uint32_t identity = 0;     ///< tells it from an earlier or later file of the same name
-  store::SegmentOpening opening;  ///< of a segment
+  /// Length of the part that will not change any more; for a segment, its published length. 0 if
+  /// there is nothing to upload yet.
+  std::uint64_t bytes = 0;
+  std::uint32_t identity = 0;     ///< distinguishes files that reuse the same name
+  store::SegmentOpening opening;  ///< segments only
 };
 [[nodiscard]] store::IoResult<JournalFile> open_journal_file(store::Env& env,
                                                              const std::string& directory,
                                                              const std::string& name);
 
-/// Steps over the whole records of a segment.
+/// Tracks the last complete record in a segment.
 struct RecordCursor {
-  std::uint64_t next = 0;  ///< where the first record begins that is not whole; 0: at the beginning
-  Seq seq = 0;             ///< of the last whole record; 0: none
-  /// Moves on as far as records lie before `end`.
+  std::uint64_t next = 0;  ///< offset just past the last complete record; 0 initially
+  Seq seq = 0;             ///< sequence number of that record; 0 if there is none
+  /// Advances past every record that ends at or before the offset `end`.
   [[nodiscard]] store::IoResult<void> advance(store::EnvFile& segment, std::uint64_t end);
 };
 
-/// What etcd has of a file: its bytes from `begin` to `end`, and how far they were stepped over.
+/// The byte range [begin, end) of a file that is stored in etcd, and the last complete record in
+/// it.
 struct Extent {
   std::uint64_t begin = 0, end = 0;
   RecordCursor records{};
 };
-/// By the files' names.
+/// Maps file names to extents.
 using Extents = std::map<std::string, Extent>;
 
-/// Of the newest record or checkpoint in a directory; 0: there is none, or no such directory.
+/// Returns the sequence number of the newest record or checkpoint in `directory`, or 0 if the
+/// directory has neither or does not exist.
 [[nodiscard]] store::IoResult<Seq> last_seq(store::Env& env, const std::string& directory);
 
 }  // namespace vxs::replication

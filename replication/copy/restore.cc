@@ -10,10 +10,10 @@
 namespace vxs::replication {
 namespace {
 
-/// The first answer's size. Answers grow while they come in time, because each one costs a way to
-/// etcd and back.
+/// Initial page size. Each page costs a round trip to etcd, so the size doubles after every
+/// successful read.
 constexpr std::int64_t kFirstPageBytes = 1 << 20;
-constexpr std::int64_t kMostPageBytes = 4 << 20;  // 0.1 s on a busy machine
+constexpr std::int64_t kMostPageBytes = 4 << 20;  // takes 0.1 s on a busy machine
 constexpr std::int64_t kMostKeys = 4000;
 
 }  // namespace
@@ -57,7 +57,7 @@ tl::expected<bool, std::string> Restore::take(const Page& page) {
   return true;
 }
 
-/// An earlier restore may have been interrupted.
+/// Creates the directory and removes any files left by an interrupted restore.
 store::IoResult<void> Restore::clear() {
   if (auto made = env_.make_directories(directory_); !made) return made;
   const auto names = env_.list_directory(directory_);
@@ -78,7 +78,7 @@ tl::expected<void, std::string> Restore::write(const KeyValue& piece) {
   store::IoResult<void> done;
   if (name->file != name_) {
     if (done = close(); done) done = open(name->file);
-    // A checkpoint goes up from its end: without its beginning it is not complete.
+    // Checkpoints are uploaded back to front, so skip one whose first chunk is missing.
     if (done && name->offset != 0 && store::parse_checkpoint_name(name->file)) file_.reset();
     if (done && file_ == nullptr) end_ = name->offset;
   }
@@ -105,7 +105,9 @@ store::IoResult<void> Restore::open(const std::string& name) {
   return {};
 }
 
-/// A transaction may have ended in the middle of a record, which nobody was told of then.
+/// Finishes the current file. The uploaded part of a segment can end in the middle of a record,
+/// which was then never acknowledged, so the published length is set to the end of the last
+/// complete record.
 store::IoResult<void> Restore::close() {
   if (name_.empty()) return {};
   const std::string name = std::exchange(name_, {});

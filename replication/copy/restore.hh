@@ -1,4 +1,4 @@
-// Writes the files of a journal directory from what etcd has of them.
+// Rebuilds a journal directory from its chunks in etcd.
 #pragma once
 
 #include <cstdint>
@@ -12,22 +12,26 @@ namespace vxs::replication {
 
 struct Restored {
   std::uint64_t files = 0, bytes = 0;
-  Seq seq = 0;        ///< of the last record, or of the newest checkpoint; 0: there is no state
-  Extents extents{};  ///< what etcd has, files that were left out, too
+  Seq seq = 0;  ///< sequence number of the last record or checkpoint; 0 if the journal is empty
+  Extents extents{};  ///< all files in etcd, including skipped incomplete checkpoints
 };
 
+/// The caller sends the request from next() to etcd and passes the reply to add_page(), until that
+/// returns true. Not thread-safe.
 class Restore {
  public:
-  /// `directory` is made, or emptied, with the first page. `prefix` is that of the journal's keys
-  /// in etcd. `env` has to live as long.
+  /// `directory` is created, or emptied, when the first page arrives. `prefix` is the etcd key
+  /// prefix of the journal. `env` must outlive this object.
   Restore(store::Env& env, std::string directory, std::string prefix);
 
-  /// What to read next; all pages are of one revision of etcd, which the first answer names.
+  /// Returns the request for the next page. All pages are read at the etcd revision of the first
+  /// reply, so they form a consistent snapshot.
   [[nodiscard]] Read next() const;
-  /// The answer did not come: the next one is to be smaller, in case it takes too long.
+  /// Call this when a request has failed. Halves the page size, in case the cause was a timeout.
   void missed() noexcept;
-  /// True: that was the last page, and all files are complete. Errors: the disk; etcd has something
-  /// that is no copy of a journal. Then the directory is of no use.
+  /// Writes the chunks in `page` to disk. Returns true if this was the last page and all files are
+  /// complete. Fails on an I/O error or if the keys do not form a valid journal; the directory is
+  /// then unusable.
   [[nodiscard]] tl::expected<bool, std::string> take(const Page& page);
 
   [[nodiscard]] const Restored& result() const noexcept { return result_; }
@@ -42,8 +46,8 @@ class Restore {
   const std::string directory_, prefix_;
   std::string from_;
   std::int64_t revision_ = 0, page_bytes_, most_bytes_, limit_;
-  std::string name_;                      ///< of the file that is being written
-  std::unique_ptr<store::EnvFile> file_;  ///< none: it is left out
+  std::string name_;                      ///< the file being written
+  std::unique_ptr<store::EnvFile> file_;  ///< null if the file is being skipped
   std::uint64_t end_ = 0;
   Restored result_;
 };

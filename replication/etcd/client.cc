@@ -14,14 +14,15 @@ namespace {
 
 namespace pb = etcdserverpb;
 
-/// Of one call. etcd answers within a few milliseconds; while it elects a leader it does not.
+/// Timeout of one call. etcd normally replies within a few milliseconds, but does not reply during
+/// a leader election.
 constexpr std::int64_t kPatienceMs = 300;
-/// Of a connection, before the next member is asked.
+/// Timeout for connecting to a member before moving on to the next one.
 constexpr std::int64_t kConnectMs = 100;
-/// The same until a member has answered once: a program that has just been started loses no time
-/// that others wait for, and TLS takes a busy machine longer.
+/// The connect timeout until the first successful call. It can be longer because nothing depends on
+/// a process that has just started, and a TLS handshake can be slow on a busy machine.
 constexpr std::int64_t kFirstConnectMs = 1000;
-/// How soon a member that returned is tried again. gRPC's own choice is up to two minutes.
+/// Bounds of the reconnect backoff. gRPC's default grows to two minutes.
 constexpr int kFirstReconnectMs = 50;
 constexpr int kLastReconnectMs = 200;
 
@@ -91,7 +92,8 @@ tl::expected<grpc::SslCredentialsOptions, std::string> read_keys(const ClientOpt
 
 grpc::ChannelArguments channel_arguments() {
   grpc::ChannelArguments arguments;
-  arguments.SetMaxReceiveMessageSize(-1);  // 4 MiB otherwise, and more looks like a dead server
+  // The default limit is 4 MiB, and exceeding it looks like a server failure.
+  arguments.SetMaxReceiveMessageSize(-1);
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kFirstReconnectMs);
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kFirstReconnectMs);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kLastReconnectMs);
@@ -99,12 +101,13 @@ grpc::ChannelArguments channel_arguments() {
   return arguments;
 }
 
-/// What a call is about, if etcd refuses it.
+/// Returns the key that a request accesses, for use in error messages.
 const std::string& key_of(const pb::RangeRequest& request) { return request.key(); }
 const std::string& key_of(const pb::TxnRequest& request) { return request.compare(0).key(); }
 std::string key_of(const pb::CompactionRequest& /*request*/) { return {}; }
 
-/// "/vxs/store/host-a/writer" needs the prefix "/vxs/store/host-a/".
+/// Returns advice for a "permission denied" error, or "" for any other error. The advice names the
+/// prefix that the user needs, e.g. "/vxs/store/host-a/" for the key "/vxs/store/host-a/leader".
 std::string advice(const grpc::Status& status, const std::string& key) {
   if (status.error_code() != grpc::StatusCode::PERMISSION_DENIED || key.empty()) return {};
   std::size_t end = 0;
@@ -167,12 +170,13 @@ class Client final : public Etcd {
     std::unique_ptr<pb::KV::Stub> stub;
   };
 
-  /// Spans of time, so that a clock that is set does no harm.
+  /// Returns a deadline `ms` from now. Uses the monotonic clock, so that changes to the system time
+  /// have no effect.
   static gpr_timespec after(std::int64_t ms) {
     return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(ms, GPR_TIMESPAN));
   }
-  /// gRPC makes connections only while somebody waits for them: calls that fail at once would never
-  /// bring one back.
+  /// Waits until the channel is connected. gRPC makes progress on a connection only while a thread
+  /// waits for it, so calls that fail immediately would never reconnect.
   grpc::Status connected(grpc::Channel& channel) const {
     if (channel.GetState(true) == GRPC_CHANNEL_READY ||
         channel.WaitForConnected(after(connect_ms_))) {
@@ -183,7 +187,8 @@ class Client final : public Etcd {
             "cert and key settings, and that the certificates have not expired"};
   }
 
-  /// False: no answer of this member, and `error` says why; the next call goes to the next one.
+  /// Calls `method` on the current member. On failure, sets `error`, switches to the next member
+  /// and returns false.
   template <typename Request, typename Answer>
   bool call(grpc::Status (pb::KV::Stub::*method)(grpc::ClientContext*, const Request&, Answer*),
             const Request& request, Answer& answer, std::string& error) {
@@ -236,7 +241,7 @@ class Client final : public Etcd {
   }
 
   std::vector<Member> members_;
-  std::size_t at_ = 0;  ///< the member that is asked next
+  std::size_t at_ = 0;  ///< index of the member that receives the next call
   std::int64_t connect_ms_ = kFirstConnectMs;
 };
 

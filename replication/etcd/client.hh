@@ -1,5 +1,5 @@
-// The etcd cluster over gRPC. gRPC's headers are in client.cc alone, because they take long to
-// compile.
+// The gRPC implementation of the Etcd interface. Only client.cc includes the gRPC headers, because
+// they are slow to compile.
 #pragma once
 
 #include <memory>
@@ -11,14 +11,18 @@
 namespace vxs::replication {
 
 struct ClientOptions {
-  std::vector<std::string> members;  ///< "http://127.0.0.1:2379", "https://10.0.0.1:2379"
-  std::string ca, cert, key;  ///< PEM files; ca empty: the system's; cert and key: both or none
-  bool insecure = false;      ///< http to other machines, too
+  std::vector<std::string> members;  ///< e.g. "http://127.0.0.1:2379", "https://10.0.0.1:2379"
+  /// Paths of PEM files. An empty `ca` selects the system's CAs. `cert` and `key` must be set
+  /// together.
+  std::string ca, cert, key;
+  bool insecure = false;  ///< allow http:// to endpoints other than loopback
 };
 
-/// One connection to each member. A call that fails, or takes over 0.3 s, moves on to the next
-/// member: a read is sent again there, a transaction is not, because it may have been done. Not
-/// thread-safe. Errors: an address or a file that cannot be used, with what to do.
+/// Creates a client with one connection per cluster member. If a call fails or takes longer than
+/// 0.3 s, the client switches to the next member. Reads are retried there; transactions are not,
+/// because they may have been committed. The client is not thread-safe.
+///
+/// Fails if a URL or a PEM file is invalid; the message includes advice.
 [[nodiscard]] tl::expected<std::unique_ptr<Etcd>, std::string> connect(
     const ClientOptions& options);
 

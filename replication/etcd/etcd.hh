@@ -1,5 +1,6 @@
-// What the replicator asks of etcd, as plain values: reads, and transactions that one key guards.
-// `client.hh` sends them; tests have an etcd in memory.
+// The subset of the etcd v3 API that the replicator uses: range reads, transactions guarded by the
+// revision of one key, and compaction. client.hh implements it over gRPC; the tests use an
+// in-memory fake.
 #pragma once
 
 #include <cassert>
@@ -14,27 +15,31 @@ namespace vxs::replication {
 
 struct KeyValue {
   std::string key, value;
-  std::int64_t revision = 0;  ///< of the last change of this key; etcd counts changes from 1
+  std::int64_t revision = 0;  ///< etcd revision that last modified the key; revisions start at 1
 };
 
 struct Read {
-  std::string from;           ///< the first key
-  std::string to{};           ///< the first key that is not wanted any more; empty: `from` alone
-  std::int64_t limit = 0;     ///< most keys in the answer; 0: all
-  std::int64_t revision = 0;  ///< etcd's state after this change; 0: the newest
-  bool keys_only = false;     ///< leaves the values out
+  std::string from;           ///< first key of the range
+  std::string to{};           ///< end of the range (exclusive); empty to read only `from`
+  std::int64_t limit = 0;     ///< maximum number of keys to return; 0 for no limit
+  std::int64_t revision = 0;  ///< revision to read at; 0 for the latest
+  bool keys_only = false;     ///< omit the values
 };
+/// The reply to a ReadRequest.
 struct Page {
-  std::vector<KeyValue> keys;  ///< in order
-  bool more = false;           ///< the limit left some out
-  std::int64_t revision = 0;   ///< etcd's newest change
+  std::vector<KeyValue> keys;  ///< sorted by key
+  bool more = false;           ///< the range has more keys than the limit allowed
+  std::int64_t revision = 0;   ///< the current revision of the cluster
 };
 
-/// All of it is done, or nothing.
+/// A conditional update that is applied atomically.
 struct Transaction {
-  std::string guard;                 ///< a key
-  std::int64_t guard_revision = 0;   ///< done only if this is the guard's revision; 0: no such key
-  std::vector<std::string> removed;  ///< prefixes: all keys that begin with one go, before the puts
+  std::string guard;  ///< the key whose revision is compared
+  /// The transaction is applied only if `guard` was last modified at this revision. 0 requires that
+  /// the key does not exist.
+  std::int64_t guard_revision = 0;
+  /// Keys with any of these prefixes are deleted before the puts are applied.
+  std::vector<std::string> removed;
   struct Put {
     std::string key, value;
   };
@@ -43,25 +48,26 @@ struct Transaction {
 struct Committed {
   enum class Outcome : std::uint8_t {
     kDone,
-    kRefused,  ///< the guard has another revision: nothing was done
-    kUnknown,  ///< no answer in time, or an error: it was done, will be, or never is
+    kRefused,  ///< the guard has a different revision; nothing was changed
+    kUnknown,  ///< timeout or error; the transaction may have been applied, or may be applied later
   } outcome = Outcome::kUnknown;
-  std::int64_t revision = 0;  ///< kDone: of this change
-  std::string error{};        ///< kUnknown: what etcd or the network said
+  std::int64_t revision = 0;  ///< for kCommitted: the revision of the transaction
+  std::string error{};        ///< for kUnknown: the error from etcd or the network
 };
 
+/// A connection to an etcd cluster. All calls block. Errors are messages for the user.
 class Etcd {
  public:
   virtual ~Etcd() = default;
-  /// Linearizable: sees all that was done before it was sent. Error: a sentence.
+  /// Performs a linearizable read, which sees every transaction committed before the call.
   [[nodiscard]] virtual tl::expected<Page, std::string> read(const Read& wanted) = 0;
   [[nodiscard]] virtual Committed commit(const Transaction& transaction) = 0;
-  /// Lets etcd forget what keys were before this change. Error: a sentence.
+  /// Discards the history of all keys before `revision`.
   [[nodiscard]] virtual tl::expected<void, std::string> compact(std::int64_t revision) = 0;
 };
 
-/// The first key behind all that begin with `prefix`. REQUIRES: it is not empty, and its last byte
-/// is not 255.
+/// Returns the smallest key that sorts after all keys starting with `prefix`.
+/// REQUIRES: `prefix` is not empty and its last byte is not 0xff.
 [[nodiscard]] inline std::string end_of_prefix(std::string_view prefix) {
   assert(!prefix.empty() && prefix.back() != '\xff');
   std::string end(prefix);

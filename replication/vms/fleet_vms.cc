@@ -23,7 +23,7 @@ std::vector<DoubleStart> find_double_starts(const std::vector<FleetHost>& hosts)
   for (const FleetHost& host : hosts) {
     if (!host.is_live()) continue;
     for (const VmEntry& vm : host.vms) {
-      // Both times are of one clock, so that hosts' clocks may differ.
+      // Both timestamps come from the same host, so clock skew between hosts does not matter.
       const auto heard = parse_clock(host.heard), since = parse_clock(vm.since);
       const std::int64_t age = heard && since ? *heard - *since : 0;
       if (age <= kMigrationSeconds || migrates(vm)) continue;

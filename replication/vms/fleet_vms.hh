@@ -1,4 +1,5 @@
-// The VMs of all hosts, as `vxs fleet vms` and `vxs fleet watch` tell of them. Pure.
+// Types and pure helper functions for `vxs fleet vms` and `vxs fleet watch`, which list the VMs of
+// all hosts.
 #pragma once
 
 #include <cstdint>
@@ -11,35 +12,38 @@
 
 namespace vxs::replication {
 
-/// Seconds. A host that beats has been heard of within one or two.
+/// Seconds without a heartbeat after which a host is considered unreachable. A healthy host's last
+/// heartbeat is one or two seconds old.
 inline constexpr std::int64_t kSilentAfter = 10;
 
 struct FleetHost {
-  std::string store;        ///< its own one, which has the host's name
-  std::int64_t silent = 0;  ///< seconds since it was heard of
-  std::string heard;        ///< when it was heard of last, by its own clock
+  std::string store;        ///< name of the host's store, which is also the host's name
+  std::int64_t silent = 0;  ///< age of the last heartbeat
+  std::string heard;        ///< time of the last heartbeat, by the host's clock
   std::vector<VmEntry> vms;
-  /// XenstoreNote::silent_since: the VMs are those of that time.
+  /// See XenstoreStatus::unreachable_since. If set, `vms` has not been updated since that time.
   std::string xenstore_silent_since{};
 
   [[nodiscard]] bool is_live() const noexcept { return silent <= kSilentAfter; }
 };
 
-/// A VM that runs twice, so that two may write to one disk.
+/// A VM that is running on more than one host, which can corrupt its disks.
 struct DoubleStart {
   std::string uuid, name;
   std::vector<std::string> hosts;
-  std::int64_t seconds = 0;  ///< for so long
+  std::int64_t seconds = 0;  ///< how long all instances have been running together
 };
-/// Live hosts that have had one UUID for over a minute. A VM that migrates is no such case: libxl
-/// introduces the arriving one after its memory has come, and for the last steps `xl` calls the two
-/// NAME--incoming and NAME--migratedaway.
+/// Finds the VM UUIDs that have been running on several reachable hosts for more than a minute. A
+/// migrating VM is not reported: libxl introduces the new domain only after its memory has been
+/// transferred, and during the final steps `xl` names the two domains NAME--incoming and
+/// NAME--migratedaway.
 [[nodiscard]] std::vector<DoubleStart> find_double_starts(const std::vector<FleetHost>& hosts);
 
-/// "12 s", "3 min", "5 h", "2 days"
+/// Formats a duration as "12 s", "3 min", "5 h" or "2 days".
 [[nodiscard]] std::string span_text(std::int64_t seconds);
 
-/// Whether a shell pattern ("web*") fits its name or its UUID. Empty: every one fits.
+/// Returns whether the VM's name or UUID matches a glob such as "web*". An empty pattern matches
+/// every VM.
 [[nodiscard]] bool fits(const VmEntry& vm, const std::string& pattern);
 
 }  // namespace vxs::replication

@@ -18,7 +18,7 @@
 
 #include "daemon/host/process/descriptor.hh"
 
-extern "C" {  // the header has no guard for C++
+extern "C" {  // xenstore.h has no extern "C" guard of its own
 #include <xenstore.h>
 }
 
@@ -28,17 +28,19 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// Between two looks, and between two tries to connect.
+/// Minimum delay between two updates, and between two connection attempts.
 constexpr std::chrono::seconds kBetweenLooks{1};
-/// Without a look the daemon is asked whether it lives.
+/// How often the daemon is probed when there are no watch events.
 constexpr std::chrono::seconds kBetweenQuestions{3};
-/// A connection may outlive the daemon's program, so its version is asked for again.
+/// A connection can survive a live update or a restart of the daemon, so the version is queried
+/// periodically.
 constexpr std::chrono::seconds kBetweenVersions{60};
-/// A daemon that is started again, or is busy, answers within that.
+/// The daemon is reported as unreachable after this long without a reply. A daemon that is busy or
+/// restarting replies sooner.
 constexpr std::chrono::seconds kPatience{5};
 constexpr std::size_t kValueBytes = 128;
 constexpr const char* kDomains = "/local/domain";
-/// The token of the watches that tell of domains; others have a domid.
+/// Token of the @introduceDomain and @releaseDomain watches. The other watches use the domid.
 constexpr const char* kAll = "all";
 
 }  // namespace
@@ -48,7 +50,7 @@ struct HostDomains::Mailbox {
   std::mutex mutex;
   std::optional<Domains> domains;
   std::string version;
-  /// When the first of the questions was asked that have no answer yet, by both clocks.
+  /// When the oldest unanswered request was sent, by the steady clock and by the wall clock.
   std::optional<Clock::time_point> asked;
   std::time_t asked_at = 0;
 
@@ -85,7 +87,8 @@ class Connection {
   Connection(HostDomains::Mailbox& mailbox, const std::vector<std::string>& nodes)
       : mailbox_(mailbox), nodes_(nodes), handle_(xs_open(0)) {}
 
-  /// Waits until something may have changed, and looks. False: the connection is over.
+  /// Waits for watch events or the probe interval, then publishes any changes. Returns false if the
+  /// connection has failed.
   bool next() {
     if (!handle_ || !begin()) return false;
     pollfd events{.fd = xs_fileno(handle_.get()), .events = POLLIN, .revents = 0};
@@ -103,7 +106,8 @@ class Connection {
       version_ = ask_version();
       next_version_ = Clock::now() + kBetweenVersions;
     }
-    // libxenstore answers "no such node" on a connection that has ended, too: "/" is always there.
+    // On a closed connection, libxenstore reports nodes as missing. "/" always exists, so reading
+    // it checks that the results above are valid.
     if (!read("/")) return false;
     mailbox_.answered(version_);
     if (is_changed) mailbox_.put(domains_);
@@ -129,7 +133,7 @@ class Connection {
     return is_watching_;
   }
 
-  /// Empty: it is a stock daemon, which has no such command.
+  /// Returns the version of vxenstored, or "" for a stock daemon, which lacks the control command.
   std::string ask_version() {
     constexpr std::string_view kVersion = "\nversion: ";
     std::string command = "vxs-status", none;
@@ -151,7 +155,7 @@ class Connection {
     return true;
   }
 
-  /// Finds out which domains came and went.
+  /// Adds new domains to `domains_`, removes destroyed ones, and updates their watches.
   void list() {
     unsigned int count = 0;
     const std::unique_ptr<char*, Free> names(
@@ -177,7 +181,7 @@ class Connection {
 
   void watch(std::uint32_t domid, bool (*change)(xs_handle*, const char*, const char*)) {
     const std::string token = std::to_string(domid);
-    // xenopsd gives a running domain another UUID during a migration.
+    // Watch `vm` too: xenopsd changes the UUID of a running domain during migration.
     change(handle_.get(), path_of(domid, "vm").c_str(), token.c_str());
     for (const std::string& node : nodes_) {
       change(handle_.get(), path_of(domid, node).c_str(), token.c_str());
@@ -217,7 +221,7 @@ class Connection {
   for (;;) {
     mailbox->ask();
     Connection connection(*mailbox, nodes);
-    // What guests do meanwhile is one look.
+    // The sleep rate-limits updates: all changes made in the meantime are read together.
     while (connection.next()) std::this_thread::sleep_for(kBetweenLooks);
     std::this_thread::sleep_for(kBetweenLooks);
   }

@@ -1,5 +1,5 @@
-// Follows the domains of this host in its Xenstore, as any client would: the stock xenstored serves
-// as well as ours.
+// Monitors the domains of this host. It uses libxenstore like any other client, so it also works
+// with the stock daemons.
 #pragma once
 
 #include <memory>
@@ -11,19 +11,22 @@
 
 namespace vxs::replication {
 
-/// A thread does the talking, because a daemon that hangs must not hold up its caller. It lives as
-/// long as the process.
+/// Xenstore is accessed from a background thread, so that a hung daemon cannot block the caller.
+/// The thread is detached and runs until the process exits.
 class HostDomains {
  public:
-  /// `nodes`: which ones to read of each domain. Connects where libxenstore does: XENSTORED_PATH.
+  /// `nodes` are the nodes to read from each domain, relative to its domain path. libxenstore
+  /// selects the socket, based on XENSTORED_PATH.
   explicit HostDomains(std::vector<std::string> nodes);
 
-  /// Readable when take() has something new.
+  /// Returns a descriptor that becomes readable when take_update() has new data.
   [[nodiscard]] int fd() const noexcept;
-  /// All domains but dom0, if one of them came, went or changed since the last call. There is a new
-  /// answer once a second at most, whatever guests write. Values are cut after 128 bytes.
+  /// Returns all domains except dom0 if any domain has appeared, disappeared or changed since the
+  /// last call, and nullopt otherwise. There is at most one update per second, however often guests
+  /// write. Values are truncated to 128 bytes.
   [[nodiscard]] std::optional<Domains> take();
-  /// What is known of the daemon now. It is asked every few seconds, also where nothing happens.
+  /// Returns the status of the Xenstore daemon, which is probed every few seconds even when the
+  /// host is idle.
   [[nodiscard]] XenstoreNote daemon() const;
 
   struct Mailbox;

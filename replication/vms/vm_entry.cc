@@ -15,7 +15,7 @@ constexpr std::size_t kLastBootBytes = 512 * 1024;
 
 json json_of(const VmEntry& vm) {
   json object(vm.nodes);
-  object["domid"] = vm.domid;  // ours, if `vm-keys` has nodes of these names
+  object["domid"] = vm.domid;  // these two fields override nodes of the same name in `vm-keys`
   object["since"] = vm.since;
   return object;
 }

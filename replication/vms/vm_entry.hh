@@ -1,5 +1,5 @@
-// What etcd has of one VM: the value of `/vxs/vm/<store>/<uuid>`, one JSON object on a line that a
-// person reads with etcdctl.
+// The values of the etcd keys under `/vxs/vm/<store>/`. Each value is a JSON object on a single
+// line, so that it is readable with etcdctl.
 #pragma once
 
 #include <cstdint>
@@ -11,54 +11,55 @@
 
 namespace vxs::replication {
 
+/// One running VM, stored in `/vxs/vm/<store>/<uuid>`.
 struct VmEntry {
   std::string uuid;
   std::uint32_t domid = 0;
-  std::string
-      since;  ///< when the VM came to its host, by that host's clock: "2026-12-19T23:00:01Z"
-  /// Nodes below `/local/domain/<domid>` and what they say, such as `name`. A guest may have chosen
-  /// them, so print them escaped.
+  /// When the VM appeared on its host, by the host's clock, e.g. "2026-12-19T23:00:01Z".
+  std::string since;
+  /// Values of selected nodes, such as `name`, keyed by their path relative to
+  /// `/local/domain/<domid>`. Guests can control the values, so escape them before printing.
   std::map<std::string, std::string> nodes;
 
   [[nodiscard]] std::string name() const;
   friend bool operator==(const VmEntry&, const VmEntry&) = default;
 };
 
-/// All keys of VMs begin with it.
+/// The key prefix of all VM lists.
 inline constexpr std::string_view kAllVms = "/vxs/vm/";
-/// Those of one host: "/vxs/vm/<store>/".
+/// Returns the key prefix of one host's VM list: "/vxs/vm/<store>/".
 [[nodiscard]] std::string vm_prefix(std::string_view store);
-/// 36 characters: hexadecimal digits in five groups.
+/// Returns whether `text` is a UUID in the canonical 8-4-4-4-12 form.
 [[nodiscard]] bool is_uuid(std::string_view text);
 
-/// Seconds since 1970 as people and keys have them: "2026-12-19T23:00:01Z".
+/// Formats seconds since the Unix epoch as a UTC timestamp, e.g. "2026-12-19T23:00:01Z".
 [[nodiscard]] std::string clock_text(std::int64_t seconds);
-/// Nothing: it is another text.
+/// The inverse of format_timestamp(). Returns nullopt if `text` is malformed.
 [[nodiscard]] std::optional<std::int64_t> parse_clock(const std::string& text);
 
-/// Bytes that are no UTF-8 become U+FFFD.
+/// Serialises a VM. Invalid UTF-8 is replaced with U+FFFD.
 [[nodiscard]] std::string vm_to_json(const VmEntry& vm);
-/// Nothing: it is not such an object.
+/// Returns nullopt if `uuid` is invalid or `json` is not a JSON object.
 [[nodiscard]] std::optional<VmEntry> parse_vm(std::string_view uuid, std::string_view json);
 
-/// The value of `/vxs/vm/<store>/xenstore`: the Xenstore daemon of a host, as its replicator sees
-/// it.
+/// The status of a host's Xenstore daemon as seen by its replicator, stored in
+/// `/vxs/vm/<store>/xenstore`.
 struct XenstoreNote {
-  std::string version;       ///< "0.9.0"; empty: it is no vxenstored, or never answered
-  std::string silent_since;  ///< by the host's clock, as VmEntry::since; empty: it answers
+  std::string version;       ///< e.g. "0.9.0"; empty for a stock daemon or before the first reply
+  std::string silent_since;  ///< a timestamp by the host's clock; empty if reachable
   friend bool operator==(const XenstoreNote&, const XenstoreNote&) = default;
 };
 inline constexpr std::string_view kXenstoreKey = "xenstore";
 [[nodiscard]] std::string xenstore_to_json(const XenstoreNote& note);
-/// What is missing or of another type stays empty.
+/// Fields that are missing or have the wrong type are left empty.
 [[nodiscard]] XenstoreNote parse_xenstore(std::string_view json);
 
-/// The value of `/vxs/vm/<store>/last-boot`: what ran before the host started last.
+/// The VMs that were running before the host last booted, stored in `/vxs/vm/<store>/last-boot`.
 struct LastBoot {
-  std::string boot;  ///< the host's boot id since then
+  std::string boot;  ///< the host's current boot ID
   std::vector<VmEntry> vms;
 };
-/// 512 KiB at most, which 2,000 VMs do not reach; what is beyond that is left out.
+/// Omits the VMs that do not fit in 512 KiB, which is enough for more than 2,000 VMs.
 [[nodiscard]] std::string last_boot_to_json(const LastBoot& last);
 [[nodiscard]] std::optional<LastBoot> parse_last_boot(std::string_view json);
 

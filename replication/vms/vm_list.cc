@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::string_view kLastBoot = "last-boot";
 constexpr std::string_view kVmPath = "/vm/";
-/// etcd takes 128 in one transaction.
+/// etcd accepts at most 128 operations per transaction.
 constexpr std::size_t kMostChanges = 100;
 
 }  // namespace
@@ -25,7 +25,7 @@ void VmList::adopt(const std::vector<KeyValue>& keys) {
     const std::string_view name = std::string_view(key.key).substr(prefix_.size());
     if (name == kLastBoot) last = parse_last_boot(key.value);
     if (name != kLastBoot && name != kXenstoreKey && !is_uuid(name))
-      continue;  // of a later version
+      continue;  // unknown key, written by a later version
     in_etcd_[key.key] = key.value;
     if (auto vm = parse_vm(name, key.value)) found.vms.push_back(*std::move(vm));
   }
@@ -33,7 +33,7 @@ void VmList::adopt(const std::vector<KeyValue>& keys) {
   if (last && last->boot == boot_) {
     wanted_[key] = in_etcd_[key];
     if (is_updated_) return;
-    // Until Xenstore answers they are taken to run still.
+    // Assume that these VMs are still running until the first update from Xenstore.
     for (VmEntry& vm : found.vms) {
       wanted_[prefix_ + vm.uuid] = in_etcd_[prefix_ + vm.uuid];
       vms_[vm.uuid] = std::move(vm);
@@ -52,13 +52,14 @@ void VmList::update(const Domains& domains, std::string_view clock) {
     VmEntry vm{.uuid = uuid, .domid = domid, .since = std::string(clock), .nodes = domain.nodes};
     auto before = vms_.find(uuid);
     if (before == vms_.end() || before->second.domid != domid) {
-      // The UUID of a running domain may have changed.
+      // The UUID of a running domain can change, so also match on domid and name.
       before = std::ranges::find_if(vms_, [&vm](const auto& one) {
         return one.second.domid == vm.domid && one.second.name() == vm.name();
       });
     }
     if (before != vms_.end()) vm.since = before->second.since;
-    // The later domain counts: one that restarts or moves within the host has two for a moment.
+    // A VM briefly has two domains while it reboots or migrates to the same host. The one with the
+    // higher domid wins.
     vms[uuid] = std::move(vm);
   }
   for (const auto& [uuid, vm] : vms_) wanted_.erase(prefix_ + uuid);
@@ -73,7 +74,7 @@ void VmList::update(const XenstoreNote& daemon) {
 
 Batch VmList::next() {
   Batch batch;
-  // `last-boot` is put before the VMs that it has are removed.
+  // Puts come first, so that `last-boot` is written before the VMs in it are deleted.
   for (const auto& [key, value] : wanted_) {
     if (batch.puts.size() == kMostChanges) return batch;
     const auto [there, is_new] = in_etcd_.try_emplace(key);

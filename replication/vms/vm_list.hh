@@ -1,5 +1,5 @@
-// Decides what etcd is told of a host's VMs: what Xenstore says goes in, keys to put or remove come
-// out. No clock, no network.
+// Computes the key changes that keep a host's VM list in etcd in sync with its Xenstore. It uses no
+// clock and does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -14,39 +14,40 @@
 
 namespace vxs::replication {
 
-/// The domains that Xenstore knows, by domid. `vm` says which VM a domain is: "/vm/<uuid>".
+/// The nodes read from one domain's path in Xenstore.
 struct DomainNodes {
-  std::string vm;
-  std::map<std::string, std::string> nodes;  ///< VmEntry::nodes
+  std::string vm;                            ///< value of the `vm` node: "/vm/<uuid>"
+  std::map<std::string, std::string> nodes;  ///< see VmEntry::nodes
 };
+/// Maps domids to their nodes.
 using Domains = std::map<std::uint32_t, DomainNodes>;
 
 class VmList {
  public:
-  /// `boot` differs each time the host starts.
+  /// `boot_id` must change each time the host boots.
   VmList(std::string_view store, std::string boot);
 
-  /// All keys of a host begin with it.
+  /// Returns the prefix of all keys in this list.
   [[nodiscard]] const std::string& prefix() const noexcept { return prefix_; }
 
-  /// Before anything else, and when etcd may have lost something: these keys are there. VMs of an
-  /// earlier boot become the key `last-boot`.
+  /// Loads the keys that etcd currently has under prefix(). Call this first, and again whenever
+  /// etcd may have lost keys. VMs from an earlier boot are moved to the `last-boot` key.
   void adopt(const std::vector<KeyValue>& keys);
-  /// All domains of this host as they are now. Domains that are no VM are passed over. `clock`
-  /// becomes VmEntry::since of new ones.
+  /// Sets the current domains of this host. Domains without a valid `vm` node are ignored.
+  /// `timestamp` becomes VmEntry::since of each new VM.
   void update(const Domains& domains, std::string_view clock);
 
-  /// What is known of the host's Xenstore daemon now.
+  /// Sets the current status of the host's Xenstore daemon.
   void update(const XenstoreNote& daemon);
 
-  /// What the next transaction has to change, 100 keys at most. Each change is returned once;
-  /// empty: there is none.
+  /// Returns the changes for the next transaction, at most 100 keys. Each change is returned only
+  /// once. The batch is empty if there are no more changes.
   [[nodiscard]] Batch next();
 
  private:
   const std::string prefix_, boot_;
-  std::map<std::string, std::string> wanted_, in_etcd_;  ///< keys and values
-  std::map<std::string, VmEntry> vms_;                   ///< by UUID
+  std::map<std::string, std::string> wanted_, in_etcd_;  ///< key to value
+  std::map<std::string, VmEntry> vms_;                   ///< keyed by UUID
   bool is_updated_ = false;
 };
 

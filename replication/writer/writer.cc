@@ -11,13 +11,14 @@ namespace {
 using State = WriterKey::State;
 using Role = WriterOptions::Role;
 
-/// A grant ends earlier than another host may take over, because clocks may differ in their rates.
+/// Length of the lease, in tenths of the TTL. The lease expires before another host can fail over,
+/// even if the two clocks run at different rates.
 constexpr int kGrantedTenths = 8;
-/// While etcd does not answer no writer can show that it lives. Afterwards it has this long to do
-/// so.
+/// A leader cannot send heartbeats while etcd is unavailable. Once etcd is back, it has at least
+/// this long to send one.
 constexpr Time kGrace = std::chrono::milliseconds(300);
-/// Before etcd is asked again after an error: the first time, and then twice as long each time, up
-/// to a tenth of the TTL.
+/// Initial delay before retrying after an etcd error. It doubles with each error, up to a tenth of
+/// the TTL.
 constexpr Time kPause = std::chrono::milliseconds(5);
 
 bool is_free(State state) { return state == State::kResigned || state == State::kStopped; }
@@ -50,7 +51,7 @@ Action Writer::next(Time now, const std::string& clock) {
       return leader_request(options_.store);
     case Phase::kFencing:
       return Fence{*other_};
-    case Phase::kTaking:  // its transaction is never without doubt
+    case Phase::kTaking:  // not reached: this phase always has a pending transaction
     case Phase::kRestoring:
       if (resigning_ || now >= next_beat()) return write(clock, {});
       return restore_->next();
@@ -70,10 +71,10 @@ Action Writer::next(Time now, const std::string& clock) {
   return End{};
 }
 
-/// One transaction with what the journal has got, or a beat, or nothing yet.
+/// Returns a Commit with new journal data or a heartbeat, or a Wait if neither is due.
 Action Writer::copy(Time now, const std::string& clock) {
   const bool has_to_beat = resigning_ || now >= next_beat() || confirmed_.state != state();
-  // By themselves, because etcd takes 128 operations at most.
+  // Queued changes get their own transaction, because etcd accepts at most 128 operations.
   if (has_more() || (has_to_beat && !copier_)) return write(clock, {});
   if (!copier_) return Wait{next_beat(), {}};
   if (!has_to_beat && !woken_ && now < next_pass_)
@@ -103,7 +104,8 @@ Action Writer::write(const std::string& clock, std::optional<Batch> batch) {
   has_all_records_ = batch && batch->has_all_records;
   transaction_ = {.guard = key_name_, .guard_revision = revision_, .removed = {}, .puts = {}};
   if (batch) {
-    // Not all of the journal is looked at in each pass, and etcd never loses a record.
+    // A batch may not cover the whole journal, so its `seq` can be lower than the previous one.
+    // etcd still has those records.
     written_.seq = std::max(written_.seq, batch->seq);
     const bool is_enough =
         options_.role == Role::kPut ? batch->is_complete : batch->has_all_records;
@@ -111,7 +113,8 @@ Action Writer::write(const std::string& clock, std::optional<Batch> batch) {
     transaction_.removed = std::move(batch->removed);
     transaction_.puts = std::move(batch->puts);
   } else if (has_more()) {
-    written_.state = confirmed_.state;  // the journal's last records are still to come
+    // Do not resign yet: the journal's last records may still have to be uploaded.
+    written_.state = confirmed_.state;
     transaction_.removed = more_.removed;
     transaction_.puts = more_.puts;
     sends_more_ = true;
@@ -149,14 +152,15 @@ void Writer::answer(Time sent, Time now, const tl::expected<Page, std::string>& 
   }
 }
 
-/// What became of a transaction that was refused or not answered.
+/// Determines from the leader key whether a rejected or unanswered transaction was committed.
 void Writer::resolve(Time sent, Time now, const Page& page) {
   const KeyValue* const key = page.keys.empty() ? nullptr : &page.keys.front();
   if (key != nullptr && key->value == transaction_.puts.back().value) {
     return done(*first_sent_, key->revision);
   }
   if ((key == nullptr ? 0 : key->revision) == transaction_.guard_revision) {
-    // It may still be on its way. Whichever of the two comes first, the key will have this value.
+    // The key is unchanged, but the transaction may still be in flight. Resending is safe: only one
+    // of the two can pass the guard, and both write the same value.
     doubt_ = Doubt::kSend;
     pause(now);
     return;
@@ -199,7 +203,7 @@ void Writer::done(Time sent, std::int64_t revision) {
   }
 }
 
-/// This host has the key: what has to happen before it writes.
+/// Selects the next phase after this host has acquired the leader key.
 void Writer::enter() {
   next_pass_ = confirmed_at_;
   if (is_own_) {
@@ -230,7 +234,7 @@ void Writer::consider(Time sent, Time now, const Page& page) {
   const std::int64_t revision = key ? page.keys.front().revision : 0;
   const bool is_first = revision_ < 0, has_changed = revision != revision_;
   if (has_changed) unchanged_since_ = now;
-  // The other one may have been told to be patient for longer.
+  // The current leader may be configured with a longer TTL than ours.
   const Time ttl = std::max<Time>(options_.ttl, std::chrono::milliseconds(key ? key->ttl_ms : 0));
   if (was_blind_) unchanged_since_ = std::max(unchanged_since_, now - ttl + kGrace);
   was_blind_ = false;
@@ -256,7 +260,8 @@ void Writer::consider(Time sent, Time now, const Page& page) {
   if (sent - unchanged_since_ >= ttl) phase_ = Phase::kFencing;
 }
 
-/// Error: why this host must not take the store, whoever else is there.
+/// Returns an error if this host must not become the leader, whether or not the current leader is
+/// alive.
 tl::expected<void, std::string> Writer::may_take(const std::optional<WriterKey>& key) const {
   const bool is_shared = options_.role != Role::kCopy;
   if (key && is_copy(key->state) == is_shared) {
@@ -307,7 +312,8 @@ void Writer::take() {
   if (options_.role != Role::kCopy) {
     written_.ttl_ms = static_cast<std::uint64_t>(options_.ttl / std::chrono::milliseconds(1));
   }
-  // Nobody serves what was put there in part: it lacks this record.
+  // Record the final sequence number now. If the upload is interrupted, check_restored() then
+  // prevents any host from serving the partial journal.
   if (options_.role == Role::kPut) written_.seq = options_.local_seq;
   transaction_ = {.guard = key_name_, .guard_revision = revision_, .removed = {}, .puts = {}};
   if (!keeps_copy) transaction_.removed.push_back(journal_);
@@ -335,8 +341,8 @@ void Writer::stopped() {
   sends_more_ = false;
   revision_ = -1;
   next_look_ = Time::min();
-  // A copy goes on where it was. A shared store's journal may have records that its next writer
-  // does not know.
+  // A mirror can resume where it stopped. The journal of an HA store may contain records that the
+  // new leader does not have, so it must be restored from etcd.
   last_ = options_.role == Role::kCopy ? std::optional(confirmed_) : std::nullopt;
 }
 

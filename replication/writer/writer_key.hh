@@ -1,5 +1,5 @@
-// The value of a store's key `writer`: who may change the store in etcd. People read it with
-// etcdctl.
+// The `leader` key of a store in etcd, which identifies the replicator that may modify the store.
+// Its value is plain text, so that it is readable with etcdctl.
 #pragma once
 
 #include <cstdint>
@@ -14,42 +14,45 @@ namespace vxs::replication {
 
 struct WriterKey {
   enum class State : std::uint8_t {
-    kCopying,    ///< a host's own store, which nobody takes over
-    kStopped,    ///< the same, after an orderly end of the replicator
-    kRestoring,  ///< a shared store: the journal is being written back, nobody is served
-    kServing,    ///< a shared store
-    kResigned,   ///< stopped in order: the next one may begin at once
+    kCopying,    ///< a host's own store is being mirrored; there is no failover
+    kStopped,    ///< the mirror has shut down cleanly
+    kRestoring,  ///< HA store: the leader is transferring the journal and not serving yet
+    kServing,    ///< HA store: the leader is serving clients
+    kResigned,   ///< HA store: the leader has shut down cleanly; a successor need not wait
   };
-  std::string host;         ///< is_name()
-  std::string id;           ///< of one run of the replicator
-  std::uint64_t epoch = 0;  ///< counts the writers of the store
-  std::uint64_t beat = 0;   ///< counts a writer's transactions, so that no two values are equal
+  std::string host;         ///< satisfies is_valid_name()
+  std::string id;           ///< unique ID of the replicator process
+  std::uint64_t epoch = 0;  ///< incremented each time the key is acquired
+  std::uint64_t beat = 0;   ///< counts the transactions of a term, so that each value is unique
   Seq seq = 0;              ///< etcd has all records up to this one
   State state = State::kCopying;
-  std::uint64_t ttl_ms = 0;  ///< a shared store: nobody takes it over earlier; 0: not said
-  std::string time;          ///< the writer's clock, for people: "2026-12-19T23:00:01Z"
+  std::uint64_t ttl_ms = 0;  ///< HA store: minimum time before a failover; 0 if unspecified
+  std::string time;          ///< the leader's wall clock, for display: "2026-12-19T23:00:01Z"
 
   friend bool operator==(const WriterKey&, const WriterKey&) = default;
 };
 
-/// Names of hosts and stores are parts of etcd's keys, and words of commands: letters, digits, '-',
-/// '_' and '.', 64 at most.
+/// Returns whether `text` is a valid host or store name: 1 to 64 letters, digits, '-', '_' or '.',
+/// not starting with '-' or '.'. Names are restricted because they appear in etcd keys and in shell
+/// commands.
 [[nodiscard]] bool is_name(std::string_view text) noexcept;
 
-/// Of a host's own store.
+/// Returns whether `state` belongs to a host's mirror rather than to an HA store.
 [[nodiscard]] constexpr bool is_copy(WriterKey::State state) noexcept {
   return state == WriterKey::State::kCopying || state == WriterKey::State::kStopped;
 }
 [[nodiscard]] std::string_view state_name(WriterKey::State state);
 
-/// The key's name in etcd, and what all keys of the store's journal begin with.
+/// Return the etcd key name of a store's leader key, and the key prefix of its journal.
 [[nodiscard]] std::string writer_key_name(std::string_view store);
 [[nodiscard]] std::string journal_prefix(std::string_view store);
 
+/// Formats the value of the key, for example:
 /// "format=2 host=a id=5f3a term=12 heartbeat=34 seq=1234 state=serving time=2026-12-19T23:00:01Z"
 [[nodiscard]] std::string to_text(const WriterKey& key);
-/// Skips words that a later version may add. Nothing: it lacks host, id, epoch or state, or a
-/// number is none.
+/// Parses the value of the key, ignoring unknown fields that a later version may add. Returns
+/// nullopt if the format version differs, if `host`, `id`, `term` or `state` is missing, or if a
+/// field is invalid.
 [[nodiscard]] std::optional<WriterKey> parse_writer_key(std::string_view text);
 
 /// Returns the request that reads the leader key of `store`. It also covers the store's keys that

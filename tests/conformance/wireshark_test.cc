@@ -1,4 +1,5 @@
-// Traces of a real daemon, read by the real tshark. Each filter in docs/how-to/packet-trace.md is tried.
+// Traces of a real daemon, read by the real tshark. Each filter in docs/how-to/packet-trace.md is
+// tried.
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -60,7 +61,7 @@ class Wireshark : public testing::Test {
     EXPECT_EQ(run.exit_code, 0) << arguments << "\n" << run.output;
     return rows;
   }
-  /// "5 answer READ /local/domain/5/x ENOENT" for each message that passes the filter.
+  /// "5 reply READ /local/domain/5/x ENOENT" for each message that passes the filter.
   [[nodiscard]] Rows passing(const std::string& filter) const {
     Rows rows =
         tshark("-Y '" + filter +
@@ -129,41 +130,40 @@ TEST_F(Wireshark, TheFiltersInTheDocumentAnswerTheirQuestions) {
 
   const std::string data = home + "data";
   const std::string state = home + "device/vif/0/state";
-  const Rows of_guest{
-      "5 request WRITE " + data,           "5 answer WRITE " + data,
-      "5 request WRITE /local/domain/0/x", "5 answer WRITE /local/domain/0/x EACCES",
-      "5 request WRITE " + state,          "5 answer WRITE " + state,
-      "5 request WRITE " + state,          "5 answer WRITE " + state,
-      "5 request READ " + home + "large",  "5 answer READ " + home + "large"};
-  const Rows of_transaction{"0 request TRANSACTION_START", "0 answer TRANSACTION_START",
-                            "0 request READ " + data,      "0 answer READ " + data + " ENOENT",
-                            "0 request WRITE /result",     "0 answer WRITE /result",
-                            "0 request TRANSACTION_END",   "0 answer TRANSACTION_END EAGAIN"};
+  const Rows of_guest{"5 request WRITE " + data,           "5 reply WRITE " + data,
+                      "5 request WRITE /local/domain/0/x", "5 reply WRITE /local/domain/0/x EACCES",
+                      "5 request WRITE " + state,          "5 reply WRITE " + state,
+                      "5 request WRITE " + state,          "5 reply WRITE " + state,
+                      "5 request READ " + home + "large",  "5 reply READ " + home + "large"};
+  const Rows of_transaction{"0 request TRANSACTION_START", "0 reply TRANSACTION_START",
+                            "0 request READ " + data,      "0 reply READ " + data + " ENOENT",
+                            "0 request WRITE /result",     "0 reply WRITE /result",
+                            "0 request TRANSACTION_END",   "0 reply TRANSACTION_END EAGAIN"};
   const std::string event = "0 event WATCH_EVENT " + data;
   Rows of_xl = of_transaction;
-  of_xl.insert(of_xl.end(), {"0 request WATCH " + data, "0 answer WATCH " + data, event, event,
+  of_xl.insert(of_xl.end(), {"0 request WATCH " + data, "0 reply WATCH " + data, event, event,
                              "0 request READ /unheard", "0 request CONTROL"});
   // With it Client::watch() waits for the first event.
-  of_xl.insert(of_xl.end(), {"0 request GET_DOMAIN_PATH", "0 answer GET_DOMAIN_PATH"});
+  of_xl.insert(of_xl.end(), {"0 request GET_DOMAIN_PATH", "0 reply GET_DOMAIN_PATH"});
   // The answer to logfile leaves when the trace has begun.
-  of_xl.emplace_back("0 answer CONTROL");
+  of_xl.emplace_back("0 reply CONTROL");
 
   std::map<std::string, testing::Matcher<Rows>> answers{
       {R"(xenstore.domid == 5)", UnorderedElementsAreArray(of_guest)},
       {"xenstore.client contains \" xl)\"", UnorderedElementsAreArray(of_xl)},
       {R"(xenstore.path == "/local/domain/5/data")",
-       UnorderedElementsAre("0 request WATCH " + data, "0 answer WATCH " + data, event,
-                            "0 request READ " + data, "0 answer READ " + data + " ENOENT",
-                            "5 request WRITE " + data, "5 answer WRITE " + data, event)},
+       UnorderedElementsAre("0 request WATCH " + data, "0 reply WATCH " + data, event,
+                            "0 request READ " + data, "0 reply READ " + data + " ENOENT",
+                            "5 request WRITE " + data, "5 reply WRITE " + data, event)},
       {R"(xenstore.error)",
-       ElementsAre("0 answer READ " + data + " ENOENT", "0 answer TRANSACTION_END EAGAIN",
-                   "5 answer WRITE /local/domain/0/x EACCES")},
-      {R"(xenstore.error == "EAGAIN")", ElementsAre("0 answer TRANSACTION_END EAGAIN")},
+       ElementsAre("0 reply READ " + data + " ENOENT", "0 reply TRANSACTION_END EAGAIN",
+                   "5 reply WRITE /local/domain/0/x EACCES")},
+      {R"(xenstore.error == "EAGAIN")", ElementsAre("0 reply TRANSACTION_END EAGAIN")},
       {R"(xenstore.transaction == 42)", testing::ElementsAreArray(of_transaction)},
       // A busy machine has more of them.
-      {R"(xenstore.kind == "answer" && xenstore.time > 0.01)",
-       Contains("5 answer READ " + home + "large")},
-      {R"(xenstore.kind == "request" && !xenstore.answer_in)",
+      {R"(xenstore.kind == "reply" && xenstore.time > 0.01)",
+       Contains("5 reply READ " + home + "large")},
+      {R"(xenstore.kind == "request" && !xenstore.reply_in)",
        ElementsAre("0 request READ /unheard", "0 request CONTROL")},
       {R"(xenstore.kind == "event" && xenstore.domid == 0)", ElementsAre(event, event)},
       {R"(xenstore.type == "WRITE" && xenstore.path matches "/vif/.*/state$" && xenstore.value == "4")",
@@ -202,7 +202,7 @@ TEST_F(Wireshark, AMessageIsLinkedToItsRequest) {
     words >> number >> kind >> type >> request;
     if (kind == "request") requests[number] = type;
     if (kind == "event") causes.push_back(requests[request]);
-    if (kind == "answer" && type != "CONTROL") {
+    if (kind == "reply" && type != "CONTROL") {
       EXPECT_EQ(requests[request], type) << row;
     }
   }
