@@ -40,7 +40,8 @@ class Host {
     options.boot_id = "boot-0";
     options.version = "0.1";
     options.sync = false;
-    options.size = static_cast<std::uint64_t>(wanted.changes) * 8000;  // the default for a million
+    // For a million changes this equals the default size limit.
+    options.size = static_cast<std::uint64_t>(wanted.changes) * 8000;
     options.fold_rate = 0;
     options.guest_at_once = 0;
     writer_ = value_of(store::open_history_writer(*env_, options));
@@ -61,7 +62,7 @@ class Host {
     }
     add_all();
     check(writer_->publish());
-    // An idle daemon joins packs and indexes commits, too.
+    // Compact packs and index commits, as an idle daemon would.
     while (value_of(writer_->maintain())) {
     }
     return scenario_.last_seq();
@@ -107,7 +108,7 @@ class Host {
     for (const auto& [path, value] : made) {
       nodes.push_back({store::ChangeKind::kCreate, path, value, perms, false});
       if (path != front) continue;
-      // As xl does, so that permissions change as often as on a host.
+      // Set permissions as xl does, so that they change as often as on a real host.
       const store::PermRef of_guest = scenario_.perms({{id, protocol::Access::kNone, 0}});
       nodes.push_back({store::ChangeKind::kSetPerms, front, "", of_guest, false});
     }
@@ -126,7 +127,7 @@ class Host {
     scenario_.state(store::DomainGone{static_cast<DomId>(domid)});
   }
 
-  /// Another toolstack was faster.
+  /// Simulates a transaction that conflicts with a write by another toolstack.
   void fail_transaction() {
     const Seq base = scenario_.last_seq();
     scenario_.write(kPool, std::to_string(base));

@@ -1,4 +1,4 @@
-// A long history to measure questions on.
+// Generates a long history for measuring query performance.
 #pragma once
 
 #include <cstdint>
@@ -9,18 +9,22 @@
 namespace vxs::history_test {
 
 struct BusyHistory {
-  int changes = 20'000;  ///< of guests; some thousand others come with them
+  /// Number of guest writes. Starting and stopping VMs adds further records.
+  int changes = 20'000;
   std::int64_t begin_us = 1'700'000'000'000'000;
-  static constexpr std::int64_t kStepUs = 20'000;  ///< between records
-  static constexpr int kChangesOfVm = 400;         ///< between the start of one VM and the next
-  static constexpr int kVms = 50;                  ///< that run at a time
+  static constexpr std::int64_t kStepUs = 20'000;  ///< Time between records.
+  static constexpr int kChangesOfVm = 400;         ///< Guest writes between two VM starts.
+  static constexpr int kVms = 50;                  ///< Number of VMs running concurrently.
 };
 
-/// Writes a new repository, as a daemon does on a host where VMs start and end while guests write.
-/// VMs 1 ("first") and kLeftVm are odd ones, 2 ("early") ended at once, "vm3" and those behind it
-/// are all alike. Returns the newest Seq. Throws std::runtime_error.
+/// Creates a repository with the history of a host on which VMs start and stop while guests write.
+/// Three VMs are special: dom1 ("first") keeps running, dom2 ("early") stops immediately, and
+/// kOrphanedBackendDomid leaves its backend behind. "vm3" and all later VMs behave alike.
+///
+/// Returns the last sequence number. Throws std::runtime_error on failure.
 Seq write_busy_history(const std::string& repository, const BusyHistory& wanted);
 
-inline constexpr DomId kLeftVm = 32'000;  ///< "left", whose back-end outlived it
+/// The VM named "left", whose backend nodes are orphaned when it is destroyed.
+inline constexpr DomId kLeftVm = 32'000;
 
 }  // namespace vxs::history_test

@@ -1,4 +1,5 @@
-// The newest commits of main by their Seq, beyond what the window holds and back in the repository.
+// Tests for CommitWindow: lookup of recent commits by sequence number, eviction, and reloading from
+// the repository.
 #include "store/history/commit_window.hh"
 
 #include <malloc.h>
@@ -32,12 +33,12 @@ class CommitWindowTest : public HistoryFixture {
   store::ObjectStore objects() { return store::ObjectStore::open(repository).value(); }
 };
 
-TEST_F(CommitWindowTest, HoldsTheNewestAndForgetsTheOldest) {
+TEST_F(CommitWindowTest, KeepsNewestCommitsAndEvictsOldest) {
   auto store = objects();
   CommitWindow window(store);
   EXPECT_TRUE(window.empty());
   constexpr Seq kPushed = CommitWindow::kReach + 1000;
-  // Every second Seq is a commit.
+  // Only even sequence numbers have a commit.
   for (Seq i = 1; i <= kPushed; ++i) window.push(commit(2 * i));
   for (const Seq i : {kPushed - CommitWindow::kReach + 1, kPushed / 2, kPushed}) {
     ASSERT_TRUE(window.find(2 * i));
@@ -45,16 +46,17 @@ TEST_F(CommitWindowTest, HoldsTheNewestAndForgetsTheOldest) {
     EXPECT_EQ(window.find(2 * i + 1)->seq, 2 * i);
     EXPECT_FALSE(window.find(2 * i)->older);
   }
-  // Older than all: the oldest there is, without a look into the repository.
+  // A sequence number before the window yields the oldest entry, without reading the repository.
   ASSERT_TRUE(window.find(1));
   EXPECT_EQ(window.find(1)->seq, 2 * (kPushed - CommitWindow::kReach + 1));
 }
 
-#if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // whose heaps keep what is freed
-// Nine commits to a block kept a page each, of those that were free around it: 29 MB for 3.7.
-TEST_F(CommitWindowTest, Bug_ItKeepsNoMoreOfTheHeapThanItsSize) {
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // Sanitizer allocators retain freed memory.
+// Regression test for heap fragmentation. The window was stored in blocks of nine commits, each of
+// which pinned an otherwise free page, so 3.7 MB of data occupied 29 MB.
+TEST_F(CommitWindowTest, Bug_DoesNotFragmentHeap) {
   auto store = objects();
-  std::vector<std::string> between;  // what the commits themselves take for a while
+  std::vector<std::string> between;  // Simulates temporary allocations made for commits.
   CommitWindow window(store);
   const std::int64_t before = anonymous_kb();
   for (Seq i = 1; i <= CommitWindow::kReach; ++i) {
@@ -69,22 +71,22 @@ TEST_F(CommitWindowTest, Bug_ItKeepsNoMoreOfTheHeapThanItsSize) {
 }
 #endif
 
-TEST_F(CommitWindowTest, ASplitReplacesTheCommitItFollows) {
+TEST_F(CommitWindowTest, SplitCommitReplacesPrecedingEntry) {
   auto store = objects();
   CommitWindow window(store);
   window.push(commit(1));
   window.push({.seq = 9, .commit = {}, .tree = {}, .first_seq = 5});
   window.push(commit(9));
   ASSERT_TRUE(window.find(9));
-  EXPECT_EQ(window.find(9)->first_seq, 5U) << "it still holds what was folded";
+  EXPECT_EQ(window.find(9)->first_seq, 5U) << "the entry must still cover the squashed range";
   ASSERT_TRUE(window.find(6));
   EXPECT_EQ(window.find(6)->seq, 1U);
   EXPECT_TRUE(window.find(6)->older);
 }
 
-// A restart knows the head alone, and then as much as it is asked for: at the old end of a ring
-// that goes on at the new one meanwhile.
-TEST_F(CommitWindowTest, WhatWasThereBeforeTheStartIsReadBackInFrontOfWhatIsNew) {
+// After a restart the window contains only the head. Older commits are loaded on demand at one end
+// of the ring buffer while new commits are appended at the other.
+TEST_F(CommitWindowTest, LoadsOlderCommitsOnDemandWhileAppending) {
   constexpr Seq kBefore = 300;
   for (Seq i = 0; i < kBefore; ++i) scenario.write("/a", std::to_string(i));
   flush();

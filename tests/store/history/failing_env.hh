@@ -1,4 +1,4 @@
-// An Env whose every operation can be made to fail, once or from then on.
+// An Env wrapper that injects ENOSPC errors into operations that modify the file system.
 #pragma once
 
 #include <atomic>
@@ -16,19 +16,20 @@ class FailingEnv final : public store::Env {
  public:
   explicit FailingEnv(store::Env& real) : real_(real) {}
 
-  /// Operation number `at` (from 0, counted from this call) fails, and the following `more`.
+  /// Makes operation number `index` and the following `extra_failures` operations fail. Operations
+  /// are numbered from 0, starting at this call.
   void fail_at(int at, int more = 0) {
     next_ = 0;
     first_ = at;
     last_ = at + more;
   }
   void heal() { first_ = last_ = -1; }
-  /// Any thread: no file can be made from now on, or again.
+  /// Simulates a full disk: create_file() fails while `full` is true. Thread-safe.
   void be_full(bool full) { full_ = full; }
-  /// Files that could not be made since the disk was full.
+  /// Number of create_file() calls that failed because of set_disk_full().
   [[nodiscard]] int refused() const { return refused_; }
   [[nodiscard]] int operations() const { return next_; }
-  /// Called with the path before a file is made: what others do at that moment.
+  /// Called before each file is created, so that a test can simulate concurrent activity.
   std::function<void(const std::string& path)> before_create = [](const std::string&) {};
 
   store::IoResult<std::unique_ptr<store::EnvFile>> create_file(const std::string& path) override {
@@ -77,7 +78,7 @@ class FailingEnv final : public store::Env {
   bool is_memory_file_system(const std::string& path) override {
     return real_.is_memory_file_system(path);
   }
-  /// Any thread: what the file system says of itself from now on.
+  /// Sets the value that space() returns. Thread-safe.
   void set_space(store::Space space) {
     free_ = space.free;
     total_ = space.total;
@@ -91,7 +92,7 @@ class FailingEnv final : public store::Env {
         : env_(env), real_(std::move(real)) {}
     store::IoResult<void> write_at(std::uint64_t offset, std::string_view data) override {
       if (!env_.fails()) return real_->write_at(offset, data);
-      // A full disk takes a part.
+      // Simulate a partial write, as on a full disk.
       static_cast<void>(real_->write_at(offset, data.substr(0, data.size() / 2)));
       return failure("write");
     }

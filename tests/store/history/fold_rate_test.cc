@@ -7,7 +7,8 @@ namespace {
 
 using store::FoldRate;
 
-// Commits (not records) made in `seconds` of `per_second` records, each fold filled.
+// Submits `per_second` records per second for `seconds` and returns the resulting number of
+// commits, assuming that every squashed commit is full.
 double commits_of(FoldRate& rate, DomId domid, int per_second, int from_s, int seconds) {
   double commits = 0;
   for (int i = 0; i < per_second * seconds; ++i) {
@@ -17,37 +18,37 @@ double commits_of(FoldRate& rate, DomId domid, int per_second, int from_s, int s
   return commits;
 }
 
-TEST(FoldRate, NothingIsFoldedWithinTheRate) {
+TEST(FoldRate, DoesNotSquashWithinRate) {
   FoldRate rate(200);
   EXPECT_EQ(commits_of(rate, 5, 200, 0, 30), 200 * 30);
 }
 
-TEST(FoldRate, ASecondsWorthMayComeAtOnce) {
+TEST(FoldRate, AllowsBurstOfOneSecond) {
   FoldRate rate(200);
   for (int i = 0; i < 200; ++i) EXPECT_EQ(rate.next(5, 1000, 0), 1U) << i;
   EXPECT_EQ(rate.next(5, 1000, 0), 4U);
   EXPECT_EQ(rate.next(5, 2'000'000, 0), 1U);
 }
 
-TEST(FoldRate, AFloodIsFoldedMoreAndMoreUntilItIsAtItsRate) {
+TEST(FoldRate, SquashesFloodDownToRate) {
   for (const int per_second : {300, 1000, 5000, 10'000}) {
     FoldRate rate(200);
     const double commits = commits_of(rate, 5, per_second, 0, 30);
     EXPECT_LE(commits, 200 * 31 + 200) << per_second;
-    EXPECT_GE(commits, 100 * 30) << per_second;  // and not much more than needed
+    EXPECT_GE(commits, 100 * 30) << per_second;  // No excessive squashing.
   }
   FoldRate rate(200);
   commits_of(rate, 5, 100'000, 0, 1);
   EXPECT_EQ(rate.next(5, 1'000'000, 0), FoldRate::kMostFolded);
 }
 
-TEST(FoldRate, EachDomainHasItsOwnBudget) {
+TEST(FoldRate, BudgetIsPerDomain) {
   FoldRate rate(200);
   commits_of(rate, 5, 100'000, 0, 1);
   EXPECT_EQ(rate.next(6, 1'000'000, 0), 1U);
 }
 
-TEST(FoldRate, LagFoldsEverybodyAndAClockThatGoesBackGivesNothing) {
+TEST(FoldRate, LagCausesSquashingAndBackwardClockDoesNotRefill) {
   FoldRate rate(200);
   EXPECT_EQ(rate.next(5, 0, 500'000), 1U);
   EXPECT_EQ(rate.next(5, 0, 500'001), 4U);
@@ -58,14 +59,15 @@ TEST(FoldRate, LagFoldsEverybodyAndAClockThatGoesBackGivesNothing) {
   EXPECT_NE(rate.next(5, 1000, 0), 1U);
 }
 
-TEST(FoldRate, G1_Dom0IsFoldedOnlyWhenHistoryLags) {
+TEST(FoldRate, G1_Dom0IsSquashedOnlyWhenHistoryLags) {
   FoldRate rate(200);
   EXPECT_EQ(commits_of(rate, 0, 100'000, 0, 1), 100'000);
   EXPECT_EQ(rate.next(0, 1'000'000, 500'001), 4U);
 }
 
-// In a split store dom0 is a guest like others, or is not there, and the toolstack is elsewhere.
-TEST(FoldRate, G1_InASplitStoreTheControlDomainIsFoldedOnlyWhenHistoryLags) {
+// If the store runs in a separate domain, the toolstack need not be in dom0. In that case dom0 is
+// an ordinary guest or does not exist.
+TEST(FoldRate, G1_ExemptDomainsAreSquashedOnlyWhenHistoryLags) {
   FoldRate rate(200, {7, 3});
   EXPECT_EQ(commits_of(rate, 7, 100'000, 0, 1), 100'000);
   EXPECT_EQ(commits_of(rate, 3, 100'000, 0, 1), 100'000);
@@ -73,7 +75,7 @@ TEST(FoldRate, G1_InASplitStoreTheControlDomainIsFoldedOnlyWhenHistoryLags) {
   EXPECT_EQ(rate.next(7, 1'000'000, 500'001), 4U);
 }
 
-TEST(FoldRate, G3_NobodyIsFoldedBecauseAnotherMakesHistoryLag) {
+TEST(FoldRate, G3_LagCausedByOneDomainDoesNotSquashOthers) {
   FoldRate rate(200);
   commits_of(rate, 5, 1000, 0, 1);
   for (int i = 1000; i < 10'000; ++i) {
@@ -85,8 +87,8 @@ TEST(FoldRate, G3_NobodyIsFoldedBecauseAnotherMakesHistoryLag) {
   }
 }
 
-// Few large commits are as much work as many small ones.
-TEST(FoldRate, G3_LargeCommitsMakeHistoryLagToo) {
+// A few large commits cost as much as many small ones.
+TEST(FoldRate, G3_LargeCommitsCountTowardsLag) {
   FoldRate rate(200);
   constexpr DomId kDeep = 5;
   for (int i = 0; i < 10; ++i) {
@@ -102,7 +104,7 @@ TEST(FoldRate, G3_LargeCommitsMakeHistoryLagToo) {
   }
 }
 
-TEST(FoldRate, ARateOfZeroNeverFolds) {
+TEST(FoldRate, ZeroRateDisablesSquashing) {
   FoldRate rate(0);
   for (int i = 0; i < 1000; ++i) ASSERT_EQ(rate.next(5, 0, 60'000'000), 1U);
 }

@@ -9,13 +9,13 @@ bool from_start(std::string_view, std::string_view directory) {
   return is_fanned_from_start(directory);
 }
 
-TEST(GitPath, OutsideFanOutItIsTheXenstorePathWithoutTheSlash) {
+TEST(GitPath, DropsLeadingSlashWithoutFanOut) {
   EXPECT_EQ(git_path("/", from_start), "");
   EXPECT_EQ(git_path("/tool", from_start), "tool");
   EXPECT_EQ(git_path("/tool/xenstored/x@y", from_start), "tool/xenstored/x@y");
 }
 
-TEST(GitPath, NumbersHaveBucketsOfAHundred) {
+TEST(GitPath, GroupsNumericNamesInHundreds) {
   EXPECT_EQ(git_path("/local/domain/5", from_start), "local/domain/~0xx/5");
   EXPECT_EQ(git_path("/local/domain/99", from_start), "local/domain/~0xx/99");
   EXPECT_EQ(git_path("/local/domain/100", from_start), "local/domain/~1xx/100");
@@ -24,8 +24,8 @@ TEST(GitPath, NumbersHaveBucketsOfAHundred) {
             "local/domain/~0xx/0/backend/vif/~0xx/7/0/state");
 }
 
-TEST(GitPath, OtherNamesHaveBucketsByTheirSha256) {
-  // printf %s 00 | sha256sum begins with f1, printf %s abc with ba.
+TEST(GitPath, BucketsOtherNamesBySha256) {
+  // The SHA-256 hash of "00" starts with f1, and that of "abc" with ba.
   EXPECT_EQ(git_path("/vm/00", from_start), "vm/~f1/00");
   EXPECT_EQ(git_path("/vm/abc", from_start), "vm/~ba/abc");
 }
@@ -41,11 +41,11 @@ TEST(GitPath, LongNamesAreHashed) {
   EXPECT_EQ(git_name(std::string(200, 'a')), std::string(200, 'a'));
 }
 
-TEST(GitPath, SpecialNodesHaveAPlaceOfTheirOwn) {
+TEST(GitPath, MapsSpecialNodesToSpecialDirectory) {
   EXPECT_EQ(git_path("@releaseDomain", from_start), ".special/releaseDomain");
 }
 
-TEST(GitPath, FannedFromTheStart) {
+TEST(GitPath, WellKnownDirectoriesAlwaysFanOut) {
   for (const char* path :
        {"/local/domain", "/vm", "/local/domain/0/backend/vif", "/local/domain/17/backend/qdisk"}) {
     EXPECT_TRUE(is_fanned_from_start(path)) << path;

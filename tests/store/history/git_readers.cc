@@ -10,8 +10,8 @@
 namespace vxs::history_test {
 namespace {
 
-/// What git says on stderr, and its status unless it is 0. `arguments` may use $OUT, a directory of
-/// their own.
+/// Runs the shell command `command` in the repository. Returns its stderr output, followed by the
+/// exit status if that is non-zero. The command may use $OUT, a private temporary directory.
 std::string said_by_git(const std::string& repository, const std::string& arguments) {
   const support::TempDir out("/dev/shm");
   const Output output =
@@ -32,7 +32,7 @@ Way by_git(const char* arguments) {
           }};
 }
 
-/// A clone is complete if all that its refs name is there.
+/// Returns all readers. Clones are checked for completeness by listing every reachable object.
 const std::array<Way, 7>& ways() {
   static const std::array<Way, 7> all{
       Way{"git fsck --full --strict", &fsck_complaints},

@@ -1,4 +1,4 @@
-// Stock git and libgit2 reading a repository in every way they have, beside whoever writes it.
+// Reads a repository with stock git and libgit2 while it is being written.
 #pragma once
 
 #include <atomic>
@@ -7,8 +7,8 @@
 
 namespace vxs::history_test {
 
-/// Reads from the first commit on, in a thread: fsck, clones, logs, blame, verify-pack and
-/// libgit2's indexer in turn, again and again.
+/// Starts a thread that waits for the first commit and then repeatedly runs fsck, clone, log,
+/// blame, verify-pack and the libgit2 indexer.
 class GitReaders {
  public:
   explicit GitReaders(std::string repository);
@@ -16,22 +16,23 @@ class GitReaders {
   GitReaders(const GitReaders&) = delete;
   GitReaders& operator=(const GitReaders&) = delete;
 
-  /// How often all of them have read it.
+  /// Number of completed rounds. A round runs every reader once.
   [[nodiscard]] int rounds() const { return rounds_; }
-  /// One of them had something against it.
+  /// True if a reader has reported an error.
   [[nodiscard]] bool failed() const { return failed_; }
-  /// Ends after the one that reads now. What the first that failed had against it; "": none failed.
+  /// Waits for the current reader to finish and stops the thread. Returns the first error, or an
+  /// empty string if all readers succeeded.
   std::string stop();
 
  private:
   void run();
 
   std::string repository_;
-  std::string complaint_;  // the thread's until it is joined
+  std::string complaint_;  // Accessed only by thread_ until it is joined.
   std::atomic<bool> stop_ = false;
   std::atomic<bool> failed_ = false;
   std::atomic<int> rounds_ = 0;
-  std::thread thread_;  // last: it uses the others
+  std::thread thread_;  // Declared last because it uses the other members.
 };
 
 }  // namespace vxs::history_test

@@ -19,14 +19,14 @@ namespace {
 using support::contents;
 
 void use_libgit2() {
-  [[maybe_unused]] static const int kLibrary = git_libgit2_init();  // until the process ends
+  [[maybe_unused]] static const int kLibrary = git_libgit2_init();  // Never shut down.
 }
 
 void check(int result, const std::string& what) {
   if (result < 0) throw std::runtime_error(what + ": " + git_error_last()->message);
 }
 
-// libgit2's indexer resolves every delta and checks every id; it also rejects duplicates.
+// The libgit2 indexer resolves every delta, verifies every object id and rejects duplicates.
 std::string indexer_complaint(const std::string& pack) {
   use_libgit2();
   const support::TempDir scratch("/dev/shm");

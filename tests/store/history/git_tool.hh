@@ -1,4 +1,4 @@
-// Stock git and libgit2's indexer as judges of a repository.
+// Helpers that inspect and verify a repository with stock git and libgit2.
 #pragma once
 
 #include <string>
@@ -8,27 +8,28 @@
 namespace vxs::history_test {
 
 struct Output {
-  int status = -1;   ///< exit status
-  std::string text;  ///< stdout and stderr
+  int status = -1;   ///< Exit status.
+  std::string text;  ///< Combined stdout and stderr.
 };
 
-/// Runs `git -C <repository> <arguments>` through a shell, without any configuration of the user.
+/// Runs `git -C <repository> <arguments>` in a shell, ignoring the user and system configuration.
 [[nodiscard]] Output git(const std::string& repository, const std::string& arguments);
-/// The same; throws std::runtime_error with the output if it fails.
+/// Like git(), but returns only the output. Throws std::runtime_error if git fails.
 std::string git_ok(const std::string& repository, const std::string& arguments);
-/// Runs any shell command.
+/// Runs a shell command.
 [[nodiscard]] Output shell(const std::string& command);
 
-/// "" if `git fsck --full --strict` and libgit2's indexer accept everything, otherwise what they
-/// say. Both read each object of each pack; `git verify-pack` would do so in a process for each
-/// pack.
+/// Returns the errors reported by `git fsck --full --strict` and the libgit2 indexer, or an empty
+/// string. Both read every object in every pack. `git verify-pack` is not used because it would
+/// need one process per pack.
 [[nodiscard]] std::string complaints(const std::string& repository);
-/// What `git fsck --full --strict` says, "" if it has nothing against it (dangling objects are
-/// none of its complaints).
+/// Returns the errors reported by `git fsck --full --strict`, or an empty string. Dangling objects
+/// are not errors.
 [[nodiscard]] std::string fsck_complaints(const std::string& repository);
 
-/// What `git verify-pack` and libgit2's indexer say of the newest packs that are visible, that is,
-/// have an index: "" if they accept them, and the indexer makes the same index.
+/// Checks the five newest visible packs (those with an index) with `git verify-pack` and the
+/// libgit2 indexer. Returns an empty string if both accept them and the indexer produces identical
+/// indexes.
 [[nodiscard]] std::string newest_packs_complaints(const std::string& repository);
 
 struct CommittedFile {
@@ -36,7 +37,8 @@ struct CommittedFile {
   bool executable = false;
   std::string text;
 };
-/// All files of a commit, read by libgit2 in this process. Throws std::runtime_error.
+/// Returns all files in a commit, read in-process with libgit2. Throws std::runtime_error on
+/// failure.
 [[nodiscard]] std::vector<CommittedFile> files_of_commit(const std::string& repository,
                                                          const std::string& commit);
 

@@ -22,22 +22,24 @@ class GuestShareTest : public testing::Test {
     share.follow({.seq = 1, .time_us = time_us, .change = store::DomainGone{.domid = domid}});
   }
 
-  GuestShare share{1000, 2400, {0}};  // 100 an hour
+  GuestShare share{1000, 2400, {0}};  // Refills at 100 bytes per hour.
 };
 
-TEST_F(GuestShareTest, AGuestMayTakeSoMuchAtOnceAndThenSoMuchADay) {
+TEST_F(GuestShareTest, AllowsBurstThenRefillsAtDailyRate) {
   EXPECT_FALSE(share.is_beyond(5, 1, kStartUs));
   share.charge(5, 999);
   EXPECT_FALSE(share.is_beyond(5, 1, kStartUs));
   share.charge(5, 1);
   EXPECT_TRUE(share.is_beyond(5, 1, kStartUs));
-  EXPECT_FALSE(share.is_beyond(6, 1, kStartUs)) << "each has its own";
-  EXPECT_TRUE(share.is_beyond(5, 1, kStartUs + 2 * kHourUs)) << "it does not flap";
-  EXPECT_FALSE(share.is_beyond(5, 1, kStartUs + 3 * kHourUs)) << "300 of 1,000 are free";
+  EXPECT_FALSE(share.is_beyond(6, 1, kStartUs)) << "the quota is per guest";
+  EXPECT_TRUE(share.is_beyond(5, 1, kStartUs + 2 * kHourUs))
+      << "hysteresis must keep the guest over quota";
+  EXPECT_FALSE(share.is_beyond(5, 1, kStartUs + 3 * kHourUs))
+      << "300 of 1,000 bytes are available again";
 }
 
-// One record a microsecond: each earns less than a byte.
-TEST_F(GuestShareTest, WhoAsksOftenEarnsAsMuch) {
+// The quota is checked so often that each check refills less than one byte.
+TEST_F(GuestShareTest, FrequentChecksDoNotLoseRefill) {
   (void)share.is_beyond(5, 1, kStartUs);
   share.charge(5, 1000);
   const std::int64_t step = 1'000'000;
@@ -46,7 +48,7 @@ TEST_F(GuestShareTest, WhoAsksOftenEarnsAsMuch) {
   EXPECT_FALSE(share.is_beyond(5, 1, kStartUs + 3 * kHourUs));
 }
 
-TEST_F(GuestShareTest, IsNamedOnce) {
+TEST_F(GuestShareTest, ReportsGuestOnlyOnce) {
   (void)share.is_beyond(5, 1, kStartUs);
   for (int day = 0; day < 5; ++day) {
     share.charge(5, 2000);
@@ -56,7 +58,7 @@ TEST_F(GuestShareTest, IsNamedOnce) {
   EXPECT_TRUE(share.take_news().empty());
 }
 
-TEST_F(GuestShareTest, TheControlDomainHasNoLimit) {
+TEST_F(GuestShareTest, ControlDomainIsExempt) {
   EXPECT_FALSE(share.is_beyond(0, 0, kStartUs));
   share.charge(0, 1e9);
   EXPECT_FALSE(share.is_beyond(0, 0, kStartUs));
@@ -66,8 +68,8 @@ TEST_F(GuestShareTest, TheControlDomainHasNoLimit) {
   EXPECT_FALSE(unlimited.is_beyond(5, 1, kStartUs));
 }
 
-// Else a guest that reboots every few seconds has no limit.
-TEST_F(GuestShareTest, ARebootGivesNothing) {
+// Otherwise a guest could evade the quota by rebooting every few seconds.
+TEST_F(GuestShareTest, RebootDoesNotResetQuota) {
   known(5, 1, 77, kStartUs);
   EXPECT_FALSE(share.is_beyond(5, 1, kStartUs));
   share.charge(5, 1000);
@@ -76,7 +78,7 @@ TEST_F(GuestShareTest, ARebootGivesNothing) {
   known(6, 2, 77, kStartUs);
   EXPECT_TRUE(share.is_beyond(6, 2, kStartUs));
   known(5, 3, 78, kStartUs);
-  EXPECT_FALSE(share.is_beyond(5, 3, kStartUs)) << "another guest with its domid";
+  EXPECT_FALSE(share.is_beyond(5, 3, kStartUs)) << "a different guest reuses the domid";
   gone(6, kStartUs);
   known(6, 4, 77, kStartUs + GuestShare::kDayUs);
   EXPECT_FALSE(share.is_beyond(6, 4, kStartUs + GuestShare::kDayUs)) << "a day later";
@@ -85,7 +87,7 @@ TEST_F(GuestShareTest, ARebootGivesNothing) {
 TEST_F(GuestShareTest, ChangingTheHandleDoesNotResetTheQuota) {
   known(5, 1, 77, kStartUs);
   share.charge(5, 1000);
-  known(5, 1, 0xde, kStartUs);  // as xenopsd does before it destroys a domain
+  known(5, 1, 0xde, kStartUs);  // xenopsd does this before destroying a domain.
   EXPECT_TRUE(share.is_beyond(5, 1, kStartUs));
   gone(5, kStartUs);
   known(6, 2, 77, kStartUs);
@@ -93,10 +95,10 @@ TEST_F(GuestShareTest, ChangingTheHandleDoesNotResetTheQuota) {
   known(7, 3, 1, kStartUs);
   known(6, 2, 2, kStartUs);
   known(7, 3, 77, kStartUs);
-  EXPECT_TRUE(share.is_beyond(7, 3, kStartUs)) << "after a migration within the host";
+  EXPECT_TRUE(share.is_beyond(7, 3, kStartUs)) << "after a localhost migration";
 }
 
-TEST_F(GuestShareTest, TheNextProcessGoesOnWithThoseBeyondTheirs) {
+TEST_F(GuestShareTest, OverQuotaStateSurvivesRestart) {
   (void)share.is_beyond(5, 9, kStartUs);
   share.charge(5, 1000);
   (void)share.is_beyond(5, 9, kStartUs);
@@ -106,11 +108,11 @@ TEST_F(GuestShareTest, TheNextProcessGoesOnWithThoseBeyondTheirs) {
                .time_us = kStartUs,
                .change = store::DomainKnown{.domid = 5, .incarnation = 9, .handle = {77}}});
   EXPECT_TRUE(next.is_beyond(5, 9, kStartUs));
-  EXPECT_TRUE(next.take_news().empty()) << "it was named";
-  EXPECT_FALSE(next.is_beyond(5, 10, kStartUs)) << "another life";
+  EXPECT_TRUE(next.take_news().empty()) << "the guest was already reported";
+  EXPECT_FALSE(next.is_beyond(5, 10, kStartUs)) << "a new domain instance has its own quota";
 }
 
-TEST_F(GuestShareTest, ARebootGivesNothingInTheNextProcessEither) {
+TEST_F(GuestShareTest, RebootAfterRestartDoesNotResetQuota) {
   known(5, 1, 77, kStartUs);
   (void)share.is_beyond(5, 1, kStartUs);
   share.charge(5, 1000);
@@ -123,8 +125,8 @@ TEST_F(GuestShareTest, ARebootGivesNothingInTheNextProcessEither) {
   EXPECT_TRUE(share.is_beyond(6, 2, kStartUs));
 }
 
-// The log says that a larger share helps.
-TEST_F(GuestShareTest, WhatTheShareWasRaisedByIsFreeAtOnce) {
+// The log message recommends raising the quota, so doing that must take effect immediately.
+TEST_F(GuestShareTest, QuotaIncreaseIsAvailableImmediately) {
   (void)share.is_beyond(5, 1, kStartUs);
   share.charge(5, 1000);
   (void)share.is_beyond(5, 1, kStartUs);
@@ -133,7 +135,7 @@ TEST_F(GuestShareTest, WhatTheShareWasRaisedByIsFreeAtOnce) {
   EXPECT_TRUE(raised.beyond().empty());
   EXPECT_FALSE(raised.is_beyond(5, 1, kStartUs));
   raised.charge(5, 15'000);
-  EXPECT_TRUE(raised.is_beyond(5, 1, kStartUs)) << "and no more than that";
+  EXPECT_TRUE(raised.is_beyond(5, 1, kStartUs)) << "only the increase is available";
   EXPECT_EQ(raised.take_news(), std::vector<DomId>{5});
 }
 

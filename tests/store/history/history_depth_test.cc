@@ -1,5 +1,5 @@
-// Guests choose how deep their nodes lie: what a record costs must grow with its bytes, not with
-// the square or the cube of the depth.
+// Guests control the depth of their nodes, so the cost of a record must be linear in its size
+// rather than quadratic or cubic in the path depth.
 #include <ctime>
 
 #include "tests/store/history/history_fixture.hh"
@@ -7,8 +7,8 @@
 namespace vxs::history_test {
 namespace {
 
-constexpr int kDepth = 950;  // within the default quotas
-// In seconds, more than ten times what is measured.
+constexpr int kDepth = 950;  // Allowed by the default quotas.
+// CPU time limit, more than ten times the measured value.
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
 constexpr double kLimit = 20;
 #else
@@ -23,7 +23,7 @@ std::string chain(int depth) {
 
 class HistoryDepthTest : public HistoryFixture {
  protected:
-  // Processor time, so that others on the machine do not count.
+  // Measures CPU time, so that other load on the machine does not affect the result.
   double seconds_of_flush() {
     const std::clock_t before = std::clock();
     flush();
@@ -31,7 +31,7 @@ class HistoryDepthTest : public HistoryFixture {
   }
 };
 
-TEST_F(HistoryDepthTest, Bug_AConflictOfADeepChainCostsNoMoreThanItsBytes) {
+TEST_F(HistoryDepthTest, Bug_ConflictCreatingDeepPathTakesLinearTime) {
   scenario.write("/k", "0");
   scenario.write("/k", "1");
   flush();
@@ -42,7 +42,7 @@ TEST_F(HistoryDepthTest, Bug_AConflictOfADeepChainCostsNoMoreThanItsBytes) {
   EXPECT_EQ(git_ok(repository, "show refs/conflicts/3:" + chain(kDepth).substr(1)), "x\n");
 }
 
-TEST_F(HistoryDepthTest, Bug_AMergeOfADeepChainCostsNoMoreThanItsBytes) {
+TEST_F(HistoryDepthTest, Bug_MergeCreatingDeepPathTakesLinearTime) {
   scenario.write("/k", "0");
   scenario.write("/k", "1");
   flush();
@@ -55,7 +55,7 @@ TEST_F(HistoryDepthTest, Bug_AMergeOfADeepChainCostsNoMoreThanItsBytes) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryDepthTest, Bug_ABranchIntoADeepDirectoryCostsNoMoreThanItsBytes) {
+TEST_F(HistoryDepthTest, Bug_BranchWritingToDeepDirectoryTakesLinearTime) {
   scenario.write(chain(kDepth) + "/a", "0");
   scenario.write("/k", "1");
   flush();

@@ -1,4 +1,4 @@
-// Failing disks and kill -9.
+// Tests the history writer with I/O errors and SIGKILL.
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -26,8 +26,9 @@ store::HistoryOptions options_for(const std::string& repository, bool sync) {
   return options;
 }
 
-// Every operation of a publish fails in turn; then the writer goes on, or is opened again.
-TEST(HistoryFaults, AnyFailedWriteLeavesAValidRepositoryAndCanBeRepeated) {
+// Fails each file operation of publish() in turn, then either continues with the same writer or
+// reopens it.
+TEST(HistoryFaults, FailedPublishLeavesValidRepositoryAndCanBeRetried) {
   const auto real = store::make_posix_env();
   for (const bool reopens : {false, true}) {
     bool reached_end = false;
@@ -50,7 +51,7 @@ TEST(HistoryFaults, AnyFailedWriteLeavesAValidRepositoryAndCanBeRepeated) {
       const auto failed = (*writer)->publish();
       reached_end = env.operations() <= at;
       EXPECT_EQ(failed.has_value(), reached_end) << at;
-      if (!reopens) {  // else it is the same
+      if (!reopens) {  // The state is identical in both passes, so check it only once.
         EXPECT_EQ(fsck_complaints(repository), "") << at;
       }
       if (!failed) {
@@ -79,9 +80,9 @@ TEST(HistoryFaults, AnyFailedWriteLeavesAValidRepositoryAndCanBeRepeated) {
   }
 }
 
-// An operator's git beside the writer, at the worst moment: a pack is there and no ref leads to it
-// yet, or packed-refs is about to be replaced.
-TEST(HistoryFaults, Bug_WhatAnOperatorTidiesUpMeanwhileIsNotLost) {
+// Runs git maintenance commands concurrently with the writer at the two most dangerous points: when
+// a new pack is not yet reachable from any ref, and just before packed-refs is replaced.
+TEST(HistoryFaults, Bug_ConcurrentGitMaintenanceLosesNoData) {
   const auto real = store::make_posix_env();
   for (const std::string command :
        {"gc --quiet --prune=now", "repack -adq", "repack -Adq", "repack -dq --geometric=2",
@@ -111,12 +112,12 @@ TEST(HistoryFaults, Bug_WhatAnOperatorTidiesUpMeanwhileIsNotLost) {
         publish_last();
       }
       EXPECT_EQ(lines(git_ok(repository, "for-each-ref refs/conflicts")).size(), 3U);
-      EXPECT_EQ(fsck_complaints(repository), "");  // what was lost meanwhile still is
+      EXPECT_EQ(fsck_complaints(repository), "");  // An object lost earlier would still be missing.
     }
   }
 }
 
-TEST(HistoryFaults, AHalfMadeRepositoryIsMadeAgain) {
+TEST(HistoryFaults, RecreatesPartiallyCreatedRepository) {
   const auto real = store::make_posix_env();
   bool made = false;
   for (int at = 0; !made && at < 100; ++at) {
@@ -134,7 +135,8 @@ TEST(HistoryFaults, AHalfMadeRepositoryIsMadeAgain) {
   EXPECT_TRUE(made);
 }
 
-// The child: continues where the repository ends, publishing and consolidating as it goes.
+// Runs in the child process. Writes the records that the repository does not contain yet,
+// publishing and compacting periodically, and then exits.
 [[noreturn]] void write_for_ever(const std::string& repository,
                                  const std::deque<OwnedRecord>& records) {
   const auto env = store::make_posix_env();
@@ -155,20 +157,21 @@ TEST(HistoryFaults, AHalfMadeRepositoryIsMadeAgain) {
   _exit(0);
 }
 
-// For VXS_READER_SECONDS, which `tests/long readers` sets, or as long as a few kills take.
+// Minimum test duration, from VXS_READER_SECONDS (set by `tests/long readers`). By default the test
+// ends after kMinKills kills.
 std::chrono::seconds reading_time() {
   const char* const wanted = std::getenv("VXS_READER_SECONDS");
   return std::chrono::seconds(wanted != nullptr ? std::atoi(wanted) : 0);
 }
 
-// An instrumented writer is slow, and what readers see of it the same.
+// Sanitizers slow the writer down without changing what readers observe, so use fewer kills.
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
 constexpr int kFewestKills = 4;
 #else
 constexpr int kFewestKills = 12;
 #endif
 
-TEST(HistoryFaults, KillAtRandomMomentsWithEveryReaderOfGitBeside) {
+TEST(HistoryFaults, SurvivesRandomKillsWithEveryReaderRunning) {
   const support::TempDir scratch("/dev/shm");
   const std::string repository = scratch.path() + "/h.git";
   std::mt19937_64 random(99);
@@ -184,8 +187,8 @@ TEST(HistoryFaults, KillAtRandomMomentsWithEveryReaderOfGitBeside) {
     const pid_t child = fork();
     ASSERT_GE(child, 0);
     if (child == 0) write_for_ever(repository, scenario.records());
-    // Only the first may die before there is anything to read: a busy machine would never get
-    // there.
+    // Only the first child may be killed before the first commit exists. Otherwise the test might
+    // never make progress on a loaded machine.
     if (kills > 0 && last_head.empty()) {
       ASSERT_TRUE(support::eventually(
           [&] { return git(repository, "rev-parse -q --verify main").status == 0; }));
@@ -202,7 +205,7 @@ TEST(HistoryFaults, KillAtRandomMomentsWithEveryReaderOfGitBeside) {
     if (git(repository, "rev-parse -q --verify main").status != 0) continue;
     EXPECT_EQ(fsck_complaints(repository), "");
     const std::string head = git_ok(repository, "rev-parse main").substr(0, 40);
-    if (!last_head.empty()) {  // published commits stay, with their ids
+    if (!last_head.empty()) {  // Published commits must survive with unchanged ids.
       EXPECT_EQ(git(repository, "merge-base --is-ancestor " + last_head + " " + head).status, 0);
     }
     last_head = head;
@@ -224,16 +227,16 @@ TEST(HistoryFaults, KillAtRandomMomentsWithEveryReaderOfGitBeside) {
             git_ok(repository, "rev-parse main"));
 }
 
-// The more objects there are the longer libgit2 takes to open them, and all clients waited for that
-// when a daemon followed a dead one.
-TEST_F(HistoryFixture, Bug_AStartNeedNotOpenALargeHistoryToKnowItsNewestSeq) {
+// Regression test. The time that libgit2 needs to open a repository grows with the number of
+// objects, and all clients had to wait for it when the daemon restarted after a crash.
+TEST_F(HistoryFixture, Bug_FindsNewestSeqWithoutOpeningPacks) {
   scenario.write("/a", "1");
   flush();
   const std::string packs = repository + "/objects/pack";
   std::filesystem::rename(packs, packs + ".away");
   EXPECT_EQ(store::newest_history_seq(*env, repository), scenario.last_seq());
   std::filesystem::rename(packs + ".away", packs);
-  // The daemon died before it could note it.
+  // Simulate a crash before the last-seq file was written.
   std::filesystem::remove(repository + "/vxenstored/last-seq");
   EXPECT_EQ(store::newest_history_seq(*env, repository), scenario.last_seq());
 }

@@ -1,4 +1,5 @@
-// A repository in a private directory, its writer and a scenario of records for it.
+// Base fixture for history tests: a repository in a temporary directory, its writer, and a Scenario
+// that generates records.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -20,6 +21,7 @@ class HistoryFixture : public ::testing::Test {
  protected:
   HistoryFixture() : repository(scratch.path() + "/history.git") { reopen(); }
 
+  /// Closes the writer without publishing, as a crash would, and opens a new one.
   void reopen() {
     writer.reset();
     store::HistoryOptions options;
@@ -33,6 +35,7 @@ class HistoryFixture : public ::testing::Test {
     ASSERT_TRUE(opened) << opened.error().message;
     writer = *std::move(opened);
   }
+  /// Called by reopen() to override the default options.
   std::function<void(store::HistoryOptions&)> adjust = [](store::HistoryOptions&) {};
   void add(const OwnedRecord& record) {
     std::vector<store::Change> changes;
@@ -43,7 +46,7 @@ class HistoryFixture : public ::testing::Test {
     const auto done = writer->publish();
     ASSERT_TRUE(done) << done.error().message;
   }
-  // Adds what the scenario made since the last call and publishes it.
+  // Adds the records that the scenario has generated since the last call, and publishes them.
   void flush() {
     for (; added < scenario.records().size(); ++added) add(scenario.records()[added]);
     publish();
@@ -54,6 +57,7 @@ class HistoryFixture : public ::testing::Test {
   std::string repository;
   std::unique_ptr<store::Env> env = store::make_posix_env();
   Scenario scenario;
+  /// Number of scenario records that flush() has already added.
   std::size_t added = 0;
   std::unique_ptr<store::HistoryWriter> writer;
 };

@@ -1,4 +1,4 @@
-// Folding: which records share a commit, and that each of them is found again.
+// Tests which records are squashed into one commit, and that readers can still find each record.
 #include <map>
 #include <random>
 #include <set>
@@ -32,7 +32,7 @@ class HistoryFoldTest : public HistoryFixture {
     record.commit.time_us = time_us;
     return record;
   }
-  // dom5 writes `rate` times a second for `seconds`, dom6 ten times a second.
+  // For `seconds`, dom5 writes `rate` times per second and dom6 ten times per second.
   void flood(int rate, int seconds) {
     for (int i = 0; i < rate * seconds; ++i) {
       now_us += 1'000'000 / rate;
@@ -55,7 +55,8 @@ class HistoryFoldTest : public HistoryFixture {
     EXPECT_TRUE(done);
     return found;
   }
-  // Every record once, newest first, with its own domain; and by its Seq alone.
+  // Checks that the log lists every record exactly once, newest first and with the correct domain,
+  // and that records can be looked up by sequence number.
   void expect_every_seq() {
     const auto opened = open();
     const auto found = walk({});
@@ -70,7 +71,7 @@ class HistoryFoldTest : public HistoryFixture {
       ASSERT_EQ(requests.requests.size(), record->changes.size()) << seq;
       EXPECT_EQ(requests.requests.back().path, record->changes.back().path) << seq;
       ++record;
-      if (seq % 16 != 0 && seq > 20) continue;  // each costs a walk
+      if (seq % 16 != 0 && seq > 20) continue;  // Sample, because each lookup walks the log.
       const auto id = reader::find_seq(opened, seq);
       ASSERT_TRUE(id) << seq;
       EXPECT_EQ(*id, commit.id) << seq;
@@ -82,7 +83,7 @@ class HistoryFoldTest : public HistoryFixture {
     for (const auto& commit : walk(filter)) found.insert(commit.seq());
     return found;
   }
-  // The Seqs the scenario's records say.
+  // Returns the sequence numbers of the scenario's records that change `path` or a descendant.
   std::set<Seq> expected(const std::string& path) {
     std::set<Seq> found;
     for (const OwnedRecord& record : scenario.records()) {
@@ -97,13 +98,13 @@ class HistoryFoldTest : public HistoryFixture {
   std::uint64_t commits() { return std::stoul(git_ok(repository, "rev-list --count main")); }
 
   std::int64_t now_us = 0;
-  std::set<Seq> quiet;  // of dom6
+  std::set<Seq> quiet;  // Sequence numbers of dom6's writes.
 };
 
-TEST_F(HistoryFoldTest, AFloodIsFoldedWhileTheCommitsOfAnotherDomainStaySingle) {
+TEST_F(HistoryFoldTest, SquashesFloodButNotOtherDomains) {
   flood(2000, 1);
   flush();
-  EXPECT_LT(commits(), 700U);  // of 2,023 records
+  EXPECT_LT(commits(), 700U);  // There are 2,023 records.
   EXPECT_GT(writer->stats().folded, 1200U);
   const auto opened = open();
   for (const Seq seq : quiet) {
@@ -121,8 +122,8 @@ TEST_F(HistoryFoldTest, AFloodIsFoldedWhileTheCommitsOfAnotherDomainStaySingle) 
   EXPECT_EQ(found, "");
 }
 
-// 200 writes a second are within the rate, but each of these takes 30 KB.
-TEST_F(HistoryFoldTest, Bug_WritesFarBelowAreFoldedByWhatTheyTake) {
+// 200 writes per second are within the rate, but each of these writes adds 30 KB.
+TEST_F(HistoryFoldTest, Bug_SquashesDeepWritesBySize) {
   std::string path;
   for (int i = 0; i < 300; ++i) path += "/d";
   for (int i = 0; i < 600; ++i) at(scenario.write(path, std::to_string(i), 5), now_us += 5000);
@@ -131,7 +132,7 @@ TEST_F(HistoryFoldTest, Bug_WritesFarBelowAreFoldedByWhatTheyTake) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryFoldTest, Bug_FailedTransactionsAreUnderTheRateAndEndNoFolds) {
+TEST_F(HistoryFoldTest, Bug_ConflictsAreRateLimitedAndDoNotInterruptSquashing) {
   for (int i = 0; i < 2000; ++i) {
     at(scenario.write("/a", std::to_string(i), 5), now_us += 200);
     scenario
@@ -146,7 +147,7 @@ TEST_F(HistoryFoldTest, Bug_FailedTransactionsAreUnderTheRateAndEndNoFolds) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistoryFoldTest, G1_TheWriterKnowsWhoHasNoRate) {
+TEST_F(HistoryFoldTest, G1_ExemptDomainIsNotSquashed) {
   adjust = [](auto& options) { options.without_fold_rate = {5}; };
   reopen();
   flood(2000, 1);
@@ -154,14 +155,14 @@ TEST_F(HistoryFoldTest, G1_TheWriterKnowsWhoHasNoRate) {
   EXPECT_EQ(writer->stats().folded, 0U);
 }
 
-TEST_F(HistoryFoldTest, NothingIsFoldedWithinTheRate) {
+TEST_F(HistoryFoldTest, DoesNotSquashWithinRate) {
   flood(180, 4);
   flush();
   EXPECT_EQ(commits(), scenario.records().size());
   EXPECT_EQ(writer->stats().folded, 0U);
 }
 
-TEST_F(HistoryFoldTest, LagFoldsEverybodyAndEndsWithTheLag) {
+TEST_F(HistoryFoldTest, SquashesOnlyWhileHistoryLags) {
   writer->note_lag(600'000);
   for (int i = 0; i < 8; ++i) at(scenario.write("/a", std::to_string(i), 3), now_us);
   for (; added < scenario.records().size(); ++added) add(scenario.records()[added]);
@@ -172,7 +173,7 @@ TEST_F(HistoryFoldTest, LagFoldsEverybodyAndEndsWithTheLag) {
   expect_every_seq();
 }
 
-TEST_F(HistoryFoldTest, ThePathLogAndBlameFindTheRecordWithinTheFold) {
+TEST_F(HistoryFoldTest, LogAndBlameFindRecordInSquashedCommit) {
   flood(2000, 1);
   flush();
   for (const char* path : {"/local/domain/5/data/3", "/local/domain/6/state", "/local/domain/5"}) {
@@ -193,7 +194,7 @@ TEST_F(HistoryFoldTest, ThePathLogAndBlameFindTheRecordWithinTheFold) {
   }
 }
 
-TEST_F(HistoryFoldTest, ARecordThatAnotherOneUndidIsFoundToo) {
+TEST_F(HistoryFoldTest, FindsRecordUndoneWithinSquashedCommit) {
   writer->note_lag(60'000'000);
   at(scenario.write("/a", "1", 3), now_us);
   at(scenario.write("/b", "1", 4), now_us);
@@ -206,7 +207,7 @@ TEST_F(HistoryFoldTest, ARecordThatAnotherOneUndidIsFoundToo) {
             "multiple domains: squash 3 commits (#3..#5), 2 nodes: /a, /b\n");
 }
 
-TEST_F(HistoryFoldTest, ATransactionBasedOnAFoldedSeqSaysWhereItReallyBegan) {
+TEST_F(HistoryFoldTest, TransactionBasedOnSquashedRecordReportsActualBase) {
   writer->note_lag(60'000'000);
   for (int i = 0; i < 4; ++i) at(scenario.write("/a", std::to_string(i), 3), now_us);
   auto& failed =
@@ -215,7 +216,7 @@ TEST_F(HistoryFoldTest, ATransactionBasedOnAFoldedSeqSaysWhereItReallyBegan) {
   flush();
   const std::string message = git_ok(repository, "log -1 --format=%B refs/conflicts/7");
   EXPECT_NE(message.find("Base-Seq: 4\nBase-Used: 2\n"), std::string::npos) << message;
-  // The same after the window was read back from the repository.
+  // The result must be the same when the commit window is reloaded from the repository.
   reopen();
   scenario.conflict({{store::ChangeKind::kWrite, "/a", "y", {}, false}}, 7, 4, "/a", 5);
   flush();
@@ -224,7 +225,7 @@ TEST_F(HistoryFoldTest, ATransactionBasedOnAFoldedSeqSaysWhereItReallyBegan) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistoryFoldTest, AKillInTheMiddleOfAFoldLosesNothingPublished) {
+TEST_F(HistoryFoldTest, CrashWhileSquashingLosesNoPublishedCommits) {
   std::mt19937_64 random(5);
   flood(2000, 1);
   std::string published = git_ok(repository, "rev-parse main");
@@ -241,10 +242,10 @@ TEST_F(HistoryFoldTest, AKillInTheMiddleOfAFoldLosesNothingPublished) {
       published = head;
       continue;
     }
-    ++kills;  // with a fold open, more often than not
+    ++kills;  // A squashed commit is usually still open at this point.
     reopen();
     EXPECT_EQ(git_ok(repository, "rev-parse main"), published);
-    added = writer->durable_seq() - 2;  // a record that is known already is ignored
+    added = writer->durable_seq() - 2;  // Duplicate records must be ignored.
   }
   publish();
   EXPECT_GT(kills, 3U);
@@ -254,7 +255,7 @@ TEST_F(HistoryFoldTest, AKillInTheMiddleOfAFoldLosesNothingPublished) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryFoldTest, RandomRecordsFoldToTheSameTree) {
+TEST_F(HistoryFoldTest, SquashingRandomRecordsPreservesTree) {
   std::mt19937_64 random(9);
   scenario.keep_versions = true;
   scenario.time_step_us = 100;

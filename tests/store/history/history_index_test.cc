@@ -1,4 +1,5 @@
-// The index: the same answers with it and without it, whatever became of its files.
+// Checks that queries return the same results whether the index is complete, partial, damaged or
+// missing.
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
@@ -18,7 +19,8 @@ namespace reader = store::reader;
 
 class HistoryIndexTest : public HistoryFixture {
  protected:
-  /// Random records, and those whose messages do not list all that they did.
+  /// Adds random records, including transactions too large for their commit messages to list every
+  /// change.
   void make(int steps) {
     for (int i = 0; i < steps; ++i) {
       scenario.random_step(random);
@@ -43,14 +45,14 @@ class HistoryIndexTest : public HistoryFixture {
   }
   store::PermRef perms() { return scenario.perms({{0, protocol::Access::kNone, 0}}); }
 
-  /// As a writer that has time.
+  /// Runs maintenance to completion, as an idle writer would.
   void index(store::HistoryWriter& by) {
     for (int i = 0; i < 100'000; ++i) {
       const auto more = by.maintain();
       ASSERT_TRUE(more) << more.error().message;
       if (!*more) return;
     }
-    FAIL() << "it never ends";
+    FAIL() << "maintenance did not finish";
   }
   [[nodiscard]] std::string folder() const { return repository + "/vxenstored/index"; }
   [[nodiscard]] std::vector<std::string> files() const {
@@ -75,7 +77,7 @@ class HistoryIndexTest : public HistoryFixture {
     filter.path = path;
     return filter;
   }
-  /// All that can be asked, and the answers.
+  /// Runs every kind of query and returns the results as text.
   [[nodiscard]] std::string answers() {
     const auto opened = reader::Repository::open(repository);
     const store::ObjectId head = *opened->main_head();
@@ -144,29 +146,29 @@ class HistoryIndexTest : public HistoryFixture {
     const std::string without = answers_without();
     const auto [here, there] = std::ranges::mismatch(with, without);
     const auto at = static_cast<std::size_t>(here - with.begin());
-    EXPECT_TRUE(with == without) << "with: "
+    EXPECT_TRUE(with == without) << "with index: "
                                  << with.substr(at - std::min<std::size_t>(at, 300), 500)
-                                 << "\nwithout: "
+                                 << "\nwithout index: "
                                  << without.substr(at - std::min<std::size_t>(at, 300), 500);
   }
 
   std::mt19937_64 random{11};
 };
 
-TEST_F(HistoryIndexTest, GivesTheAnswersThatTheCommitsGive) {
+TEST_F(HistoryIndexTest, ResultsMatchUnindexedQueries) {
   for (int i = 0; i < 3; ++i) {
     make(400);
-    reopen();  // what the writer before this one did not come to
+    reopen();  // The new writer indexes the commits that its predecessor did not.
     index(*writer);
     EXPECT_TRUE(std::filesystem::exists(folder() + '/' +
                                         git_ok(repository, "rev-parse main").substr(0, 40)));
   }
-  make(100);  // not indexed yet
+  make(100);  // These records are not indexed.
   expect_good_files();
   expect_the_same_answers();
 }
 
-TEST_F(HistoryIndexTest, FindsWhatAMessageDoesNotList) {
+TEST_F(HistoryIndexTest, FindsChangesNotListedInCommitMessage) {
   const std::string path = "/many/n88";
   touch_many(1);
   touch_many(2);
@@ -192,7 +194,7 @@ TEST_F(HistoryIndexTest, FindsWhatAMessageDoesNotList) {
   EXPECT_EQ(seqs, (std::vector<Seq>{5, 4, 2, 1}));
 }
 
-TEST_F(HistoryIndexTest, DamagedFilesAreNotBelievedAndMadeAgain) {
+TEST_F(HistoryIndexTest, IgnoresAndRebuildsDamagedFiles) {
   make(300);
   reopen();
   index(*writer);
@@ -211,7 +213,7 @@ TEST_F(HistoryIndexTest, DamagedFilesAreNotBelievedAndMadeAgain) {
   EXPECT_EQ(answers(), before);
 }
 
-TEST_F(HistoryIndexTest, ADeathAtAnyStepLeavesTheSameAnswers) {
+TEST_F(HistoryIndexTest, CrashAtAnyStepPreservesResults) {
   make(200);
   const std::string before = answers();
   const std::string whole = scratch.path() + "/whole.git";
@@ -244,7 +246,7 @@ TEST_F(HistoryIndexTest, ADeathAtAnyStepLeavesTheSameAnswers) {
   EXPECT_TRUE(reached_end);
 }
 
-TEST_F(HistoryIndexTest, GoesWithTheEpochsThatGo) {
+TEST_F(HistoryIndexTest, RemovesFilesOfExpiredEpochs) {
   adjust = [](store::HistoryOptions& options) { options.size = 1U << 20U; };
   reopen();
   const auto epochs = [this] {
@@ -259,7 +261,7 @@ TEST_F(HistoryIndexTest, GoesWithTheEpochsThatGo) {
   index(*writer);
   expect_good_files();
   expect_the_same_answers();
-  // Each epoch ends one, and so does each minute on which main goes on.
+  // An index file ends at each epoch and at each rollup commit from which main continues.
   const auto line = lines(git_ok(repository, "rev-list --first-parent rollup/1m"));
   EXPECT_LE(files().size(), 2 * epochs().size() + line.size() + 1);
   for (const std::string& epoch : epochs()) {

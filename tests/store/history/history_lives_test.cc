@@ -1,4 +1,4 @@
-// When a domain was introduced, shut down, crashed or was released, as stock git tells it.
+// Checks how domain events (introduced, shutdown, resumed, released) appear in stock git.
 #include "store/history_reader/check.hh"
 #include "store/history_reader/repository.hh"
 #include "tests/store/history/history_fixture.hh"
@@ -50,7 +50,7 @@ class HistoryLivesTest : public HistoryFixture {
   Seq next = 0;
 };
 
-TEST_F(HistoryLivesTest, GitTellsWhenADomainCameCrashedAndWentAndWhy) {
+TEST_F(HistoryLivesTest, RecordsIntroductionCrashAndRelease) {
   add_all(life());
   publish();
   EXPECT_EQ(log("--reverse --format='%an|%s' main -- .special/domains"),
@@ -73,7 +73,7 @@ TEST_F(HistoryLivesTest, GitTellsWhenADomainCameCrashedAndWentAndWhy) {
   expect_good();
 }
 
-TEST_F(HistoryLivesTest, AResumedDomainRunsAndAnotherLifeEndsTheOneBefore) {
+TEST_F(HistoryLivesTest, RecordsResumeAndNewInstanceReleasesPrevious) {
   add_all({DomainIntroduced{.domid = 150, .incarnation = 7}, DomainShutdown{150, true, 2},
            DomainShutdown{150, false}, DomainShutdown{150, true, 77},
            DomainKnown{.domid = 150, .incarnation = 9}, DomainGone{150}});
@@ -84,18 +84,18 @@ TEST_F(HistoryLivesTest, AResumedDomainRunsAndAnotherLifeEndsTheOneBefore) {
   expect_good();
 }
 
-TEST_F(HistoryLivesTest, ADomainThatAnEarlierVersionIntroducedCrashesAllTheSame) {
+TEST_F(HistoryLivesTest, RecordsShutdownOfDomainWithoutIntroduction) {
   add_all({DomainShutdown{.domid = 3, .seen = true, .reason = 3}});
   publish();
   EXPECT_EQ(git_ok(repository, "show main:.special/domains/~0xx/3"),
             "shutdown 2026-12-19T22:35:38.909123Z crash\n");
-  add_all({DomainShutdown{.domid = 4, .seen = true}});  // as its journal says it
+  add_all({DomainShutdown{.domid = 4, .seen = true}});  // Older journals record no shutdown reason.
   publish();
   EXPECT_EQ(log("-1 --format=%s main"), "dom4: shutdown unknown\n");
   expect_good();
 }
 
-TEST_F(HistoryLivesTest, AChangedHandleUpdatesTheFileOfTheSameDomain) {
+TEST_F(HistoryLivesTest, HandleChangeUpdatesExistingDomainFile) {
   const DomainKnown changed{.domid = 1, .incarnation = 7, .handle = {0xa1}};
   add_all({DomainIntroduced{.domid = 1, .incarnation = 7, .handle = kHandle}, changed, changed});
   publish();
@@ -113,7 +113,7 @@ TEST_F(HistoryLivesTest, AChangedHandleUpdatesTheFileOfTheSameDomain) {
   expect_good();
 }
 
-TEST_F(HistoryLivesTest, ASnapshotHasTheDomainsThatAreThereNow) {
+TEST_F(HistoryLivesTest, SnapshotContainsCurrentDomains) {
   add_all({DomainIntroduced{.domid = 1, .incarnation = 7}, DomainIntroduced{.domid = 2}});
   const std::string before = [&] {
     publish();
@@ -132,8 +132,8 @@ TEST_F(HistoryLivesTest, ASnapshotHasTheDomainsThatAreThereNow) {
   expect_good();
 }
 
-// A writer that was killed gets records again from the last one that it published.
-TEST_F(HistoryLivesTest, SameRecordsGiveTheSameCommitsWhereverTheWriterWasOpened) {
+// After a crash, the writer receives all records after the last published one again.
+TEST_F(HistoryLivesTest, CommitsAreIndependentOfRestartPoint) {
   const Seq first = next;
   add_all(life());
   publish();

@@ -1,4 +1,4 @@
-// Consolidation of packs, as the writer does it.
+// Tests pack compaction as driven by the history writer.
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
@@ -10,7 +10,7 @@
 namespace vxs::history_test {
 namespace {
 
-TEST_F(HistoryMaintainTest, ManySmallPacksBecomeFew) {
+TEST_F(HistoryMaintainTest, CompactsSmallPacks) {
   std::mt19937_64 random(1);
   for (int i = 0; i < 300; ++i) {
     scenario.random_step(random);
@@ -31,8 +31,9 @@ TEST_F(HistoryMaintainTest, ManySmallPacksBecomeFew) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryMaintainTest, ThereAreNeverMoreThanFiftyPacksAlsoWhileHistoryCatchesUp) {
-  // A catch-up never finds the journal's end, so that nobody calls maintain().
+TEST_F(HistoryMaintainTest, PackCountStaysBoundedDuringCatchUp) {
+  // While catching up, the writer never reaches the end of the journal, so maintain() is not
+  // called.
   std::mt19937_64 random(3);
   for (int i = 0; i < 300; ++i) {
     scenario.random_step(random);
@@ -42,12 +43,12 @@ TEST_F(HistoryMaintainTest, ThereAreNeverMoreThanFiftyPacksAlsoWhileHistoryCatch
   EXPECT_EQ(complaints(repository), "");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   const auto count = [&] { return packs_on_disk(repository); };
-  EXPECT_GT(count(), 300U);  // the superseded ones wait for their grace
+  EXPECT_GT(count(), 300U);  // Superseded packs remain for the grace period.
   reopen();
   EXPECT_LE(writer->stats().packs, 50U);
 }
 
-TEST_F(HistoryMaintainTest, SupersededPacksGoAfterTheGraceAlsoAfterARestart) {
+TEST_F(HistoryMaintainTest, RemovesSupersededPacksAfterGracePeriodAcrossRestart) {
   std::mt19937_64 random(2);
   for (int i = 0; i < 100; ++i) {
     scenario.random_step(random);
@@ -82,8 +83,8 @@ TEST_F(HistoryMaintainTest, SupersededPacksGoAfterTheGraceAlsoAfterARestart) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-// New commits waited for the whole of it.
-TEST_F(HistoryMaintainTest, Bug_LargePacksAreJoinedPieceByPieceAndHistoryGoesOnBetween) {
+// Regression test. New commits had to wait until the entire compaction had finished.
+TEST_F(HistoryMaintainTest, Bug_CompactsLargePacksIncrementallyBetweenCommits) {
   constexpr int kPacks = 16;
   make_packs(kPacks, 300U << 10U, 6);
   reopen();
@@ -92,7 +93,7 @@ TEST_F(HistoryMaintainTest, Bug_LargePacksAreJoinedPieceByPieceAndHistoryGoesOnB
     ASSERT_LT(pieces, 20);
     ASSERT_TRUE(*writer->maintain());
     scenario.write("/between", std::to_string(pieces));
-    flush();  // which goes on with it
+    flush();  // This also advances the compaction.
     joined = writer->stats().packs < kPacks;
     EXPECT_EQ(git_ok(repository, "show main:between"), std::to_string(pieces) + "\n");
   }
@@ -101,18 +102,20 @@ TEST_F(HistoryMaintainTest, Bug_LargePacksAreJoinedPieceByPieceAndHistoryGoesOnB
   EXPECT_EQ(complaints(repository), "");
 }
 
-// A merge takes memory for each object, and up to half of history was joined at once. Then those of
-// many objects were joined when there were more than forty, the same large ones again and again.
-TEST_F(HistoryMaintainTest, Bug_PacksOfManyObjectsAreJoinedOnceAndNeverAgain) {
+// Regression test. A merge needs memory for each object, and originally up to half of the history
+// was merged at once. Later, packs with many objects were merged whenever there were more than
+// forty, which copied the same large packs repeatedly.
+TEST_F(HistoryMaintainTest, Bug_PacksWithManyObjectsAreCompactedOnlyOnce) {
   constexpr std::size_t kMostObjects = 30;
-  make_packs(34, 10, 3);  // a dozen objects each
+  make_packs(34, 10, 3);  // Each pack has a dozen objects.
   store::RepositoryFiles files(*env, repository, false);
   auto objects = store::ObjectStore::open(repository);
   ASSERT_TRUE(objects);
   const auto join_all = [&] {
     store::PackKeeper keeper(files, *objects, 4096, kMostObjects);
     EXPECT_TRUE(keeper.open());
-    for (auto more = keeper.step(); !more || *more;) more = keeper.step();  // some are git's own
+    // Ignore errors, because some of the packs were written by git.
+    for (auto more = keeper.step(); !more || *more;) more = keeper.step();
     return keeper.pack_count();
   };
   const std::size_t joined = join_all();
@@ -124,7 +127,7 @@ TEST_F(HistoryMaintainTest, Bug_PacksOfManyObjectsAreJoinedOnceAndNeverAgain) {
   EXPECT_EQ(full.size(), joined);
   const std::vector<std::string> objects_of_main =
       lines(git_ok(repository, "rev-list --objects main"));
-  for (std::size_t i = 0; i < 50; ++i) {  // packs of three objects each
+  for (std::size_t i = 0; i < 50; ++i) {  // Create packs of three objects each.
     std::ofstream three(scratch.path() + "/three");
     for (std::size_t k = 3 * i; k < 3 * i + 3; ++k) three << objects_of_main.at(k) << '\n';
     three.close();
@@ -137,7 +140,8 @@ TEST_F(HistoryMaintainTest, Bug_PacksOfManyObjectsAreJoinedOnceAndNeverAgain) {
     EXPECT_EQ(obsolete.find(name), std::string::npos) << name << " was copied again";
   }
   for (const std::string& name : pack_names()) {
-    constexpr std::size_t kFrame = 8 + 4 * 256 + 2 * 20;  // of an index: it has 28 for each object
+    // A pack index consists of this fixed overhead plus 28 bytes per object.
+    constexpr std::size_t kFrame = 8 + 4 * 256 + 2 * 20;
     const std::size_t count = (std::filesystem::file_size(pack_path(name) + ".idx") - kFrame) / 28;
     EXPECT_LE(count, kMostObjects);
   }

@@ -1,4 +1,4 @@
-// What the writer keeps in memory, and that it makes no difference to what it writes.
+// Checks that the writer's memory use is bounded and that memory limits do not affect its output.
 #include <malloc.h>
 
 #include <algorithm>
@@ -17,7 +17,7 @@ class HistoryMemoryTest : public HistoryFixture {
  protected:
   HistoryMemoryTest() { scenario.keep_versions = true; }
 
-  // Domains with devices, written to in a random order.
+  // Creates domains with three devices each, then writes to the devices in random order.
   void make_records(int domains, int writes) {
     for (int domain = 1; domain <= domains; ++domain) {
       for (int device = 0; device < 3; ++device) {
@@ -35,7 +35,7 @@ class HistoryMemoryTest : public HistoryFixture {
     return "/local/domain/" + std::to_string(domain) + "/device/vif/" + std::to_string(device) +
            "/state";
   }
-  // Adds and publishes in batches of different sizes; returns the most the cache had.
+  // Adds all records, publishing them in batches. Returns the peak cache size.
   std::uint64_t write_all() {
     std::uint64_t most = 0;
     std::size_t batch = 0;
@@ -56,11 +56,11 @@ class HistoryMemoryTest : public HistoryFixture {
   }
 };
 
-TEST_F(HistoryMemoryTest, ColdDirectoriesAreDroppedAndTheCommitsAreTheSame) {
+TEST_F(HistoryMemoryTest, EvictingDirectoriesDoesNotChangeCommits) {
   make_records(60, 600);
   const std::uint64_t whole = write_all();
   const std::string expected = head();
-  ASSERT_GT(whole, 4 * kSmallCache);  // or there would be nothing to drop
+  ASSERT_GT(whole, 4 * kSmallCache);  // Otherwise nothing would be evicted.
 
   start_over([](store::HistoryOptions& options) { options.cache_bytes = kSmallCache; });
   EXPECT_LE(write_all(), kSmallCache / 4 * 5);
@@ -68,14 +68,14 @@ TEST_F(HistoryMemoryTest, ColdDirectoriesAreDroppedAndTheCommitsAreTheSame) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistoryMemoryTest, RandomRecordsGiveTheSameCommitsWithHardlyAnyMemory) {
+TEST_F(HistoryMemoryTest, TinyMemoryLimitsDoNotChangeCommits) {
   std::mt19937_64 random(11);
   for (int i = 0; i < 500; ++i) scenario.random_step(random);
   write_all();
   const std::string expected = head();
   start_over([](store::HistoryOptions& options) {
     options.cache_bytes = 1024;
-    options.pack_bytes = 1500;  // every pack is streamed
+    options.pack_bytes = 1500;  // Forces every pack to be streamed.
   });
   write_all();
   EXPECT_EQ(head(), expected);
@@ -83,7 +83,7 @@ TEST_F(HistoryMemoryTest, RandomRecordsGiveTheSameCommitsWithHardlyAnyMemory) {
   EXPECT_EQ(shell("ls '" + repository + "/vxenstored/tmp'").text, "");
 }
 
-TEST_F(HistoryMemoryTest, ASnapshotIsStreamedAndIsTheSameCommit) {
+TEST_F(HistoryMemoryTest, StreamingDoesNotChangeSnapshotCommit) {
   make_records(60, 0);
   const auto snapshot = [&] {
     const auto done =
@@ -105,7 +105,7 @@ TEST_F(HistoryMemoryTest, ASnapshotIsStreamedAndIsTheSameCommit) {
     options.pack_bytes = 2000;
   });
   check();
-  // And on top of a tree of its own, which is read back directory by directory.
+  // Take another snapshot on top of the existing tree, which is reloaded one directory at a time.
   for (int domain = 1; domain <= 60; domain += 3) scenario.write(path(domain, 1), "new");
   scenario.remove("/local/domain/5");
   snapshot();
@@ -114,10 +114,11 @@ TEST_F(HistoryMemoryTest, ASnapshotIsStreamedAndIsTheSameCommit) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-#if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // whose heaps say nothing of themselves
-// The values of a commit's message are kept for the next one, which shows what it replaced.
-TEST_F(HistoryMemoryTest, ValuesThatWereShownAreLetGoAtRest) {
-  constexpr int kValues = 8000;  // of 128 bytes each, with all there is about them
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // Sanitizer allocators do not support mallinfo2().
+// The writer caches the values shown in a commit message, so that the next message can show the old
+// value.
+TEST_F(HistoryMemoryTest, ReleasesCachedValuesWhenIdle) {
+  constexpr int kValues = 8000;  // Each takes 128 bytes, including overhead.
   constexpr std::size_t kSlack = 256U << 10U;
   scenario.keep_versions = false;
   scenario.write("/a", "first");
@@ -139,12 +140,12 @@ TEST_F(HistoryMemoryTest, ValuesThatWereShownAreLetGoAtRest) {
     return heap.uordblks + heap.hblkhd;
   };
   (void)at_rest();
-  const std::size_t before = at_rest();  // what one such record leaves
+  const std::size_t before = at_rest();  // Baseline after one such record.
   EXPECT_LT(at_rest(), before + kSlack);
 }
 
-// Daemons that are killed one after the other leave many commits that are not indexed.
-TEST_F(HistoryMemoryTest, WhatIndexingOldCommitsTookIsLetGoAtRest) {
+// Repeated daemon crashes leave many commits unindexed.
+TEST_F(HistoryMemoryTest, ReleasesIndexingMemoryWhenIdle) {
   constexpr std::size_t kSlack = 64U << 10U;
   scenario.keep_versions = false;
   make_records(60, 4000);
@@ -164,14 +165,14 @@ TEST_F(HistoryMemoryTest, WhatIndexingOldCommitsTookIsLetGoAtRest) {
   EXPECT_LT(at_rest(), indexed + kSlack);
 }
 
-// The message of a minute tells of all its records, which can be megabytes.
-TEST_F(HistoryMemoryTest, WhatABusyMinuteTookIsLetGoAtRest) {
+// The message of a one-minute rollup commit lists all its records and can be megabytes long.
+TEST_F(HistoryMemoryTest, ReleasesRollupMemoryWhenIdle) {
   constexpr std::size_t kSlack = 256U << 10U;
   scenario.keep_versions = false;
   scenario.time_step_us = 1000;
   make_records(1, 10'000);
   scenario.time_step_us = 3'600'000'000;
-  make_records(1, 40);  // so many minutes and hours that the busy ones are published
+  make_records(1, 40);  // Advance far enough that the busy minute and hour are published.
   const auto at_rest = [&] {
     while (writer->maintain().value()) {
     }
@@ -187,9 +188,9 @@ TEST_F(HistoryMemoryTest, WhatABusyMinuteTookIsLetGoAtRest) {
 }
 #endif
 
-// Every operation of publishing a streamed pack fails in turn; then a new writer goes on, as in
-// the daemon.
-TEST(HistoryMemory, AStreamedPackSurvivesEveryFailedWrite) {
+// Fails each file operation in turn while publishing a streamed pack, then continues with a new
+// writer, as the daemon does.
+TEST(HistoryMemory, RecoversFromAnyWriteErrorInStreamedPack) {
   const auto real = store::make_posix_env();
   bool reached_end = false;
   for (int at = 0; !reached_end && at < 100; ++at) {

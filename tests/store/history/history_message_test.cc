@@ -5,7 +5,7 @@
 namespace vxs::store {
 namespace {
 
-TEST(HistoryMessage, ValuesAreBareQuotedOrCut) {
+TEST(HistoryMessage, QuotesAndTruncatesValues) {
   EXPECT_EQ(shown_value(""), "\"\"");
   EXPECT_EQ(shown_value("4"), "4");
   EXPECT_EQ(shown_value("/local/domain/0"), "/local/domain/0");

@@ -1,4 +1,4 @@
-// Moments that are kept when the epochs that had them go.
+// Tests pins, which preserve revisions after their epoch has expired.
 #include <filesystem>
 #include <set>
 
@@ -23,14 +23,15 @@ class HistoryPinsTest : public HistoryFixture {
   }
   template <typename Enough>
   void go_on(Enough&& is_enough) {
-    constexpr std::size_t kTogether = 13;  // so that an epoch of 16 records is seen at any
+    // Below 16, so that even an epoch of 16 records is observed.
+    constexpr std::size_t kTogether = 13;
     for (int i = 0; i < 50'000 && !HasFatalFailure(); ++i) {
       step();
       if (scenario.records().size() - added < kTogether) continue;
       flush();
       if (is_enough()) return;
     }
-    FAIL() << "it never happened";
+    FAIL() << "the condition was never met";
   }
   [[nodiscard]] std::set<std::string> refs(const std::string& prefix) const {
     const auto names = lines(git_ok(repository, "for-each-ref --format='%(refname)' " + prefix));
@@ -39,7 +40,7 @@ class HistoryPinsTest : public HistoryFixture {
   [[nodiscard]] store::ObjectId id_of(const std::string& revision) const {
     return *store::ObjectId::from_hex(lines(git_ok(repository, "rev-parse " + revision)).front());
   }
-  // All but the ids, and the root, of the last ten minutes.
+  // Returns the log of the ten minutes up to `revision`, without commit ids or the root commit.
   [[nodiscard]] std::string told(const std::string& revision) const {
     const std::string time = lines(git_ok(repository, "log -1 --format=%ct " + revision)).front();
     return git_ok(
@@ -47,7 +48,7 @@ class HistoryPinsTest : public HistoryFixture {
         "log --first-parent --min-parents=1 --format='%T %at %(trailers:key=Seq)' --since=" +
             std::to_string(std::stoll(time) - 600) + ' ' + revision);
   }
-  // Makes records until all single commits of now have gone.
+  // Adds records until all current full-resolution commits have expired.
   void go_on_until_all_went() {
     std::set<std::string> before = refs("refs/epochs");
     const std::size_t ended = before.size();
@@ -63,7 +64,7 @@ class HistoryPinsTest : public HistoryFixture {
   }
   void crash(DomId domid) {
     const Seq seq = scenario.last_seq() + 1;
-    scenario.start("boot-0");  // takes the number
+    scenario.start("boot-0");  // Reserves the sequence number.
     ++added;
     const auto done = writer->add(store::StateRecord{
         .seq = seq,
@@ -74,7 +75,8 @@ class HistoryPinsTest : public HistoryFixture {
     publish();
   }
 
-  // Pins a moment before which stock git finds ten minutes of single commits on main.
+  // Creates the pin "mine" at a revision that is preceded by ten minutes of full-resolution commits
+  // on main.
   void pin_mine() {
     go_on([&] {
       return refs("refs/epochs").size() > 1 &&
@@ -87,7 +89,7 @@ class HistoryPinsTest : public HistoryFixture {
   std::function<void()> step = [this] { scenario.random_step(random); };
 };
 
-TEST_F(HistoryPinsTest, APinKeepsEachCommitOfItsTenMinutesWhenTheirEpochGoes) {
+TEST_F(HistoryPinsTest, PinKeepsTenMinutesOfCommitsAfterEpochExpires) {
   pin_mine();
   const std::string before = told("main");
   go_on_until_all_went();
@@ -95,7 +97,7 @@ TEST_F(HistoryPinsTest, APinKeepsEachCommitOfItsTenMinutesWhenTheirEpochGoes) {
   EXPECT_EQ(fsck_complaints(repository), "");
   const std::string root = git_ok(repository, "log --max-parents=0 --format=%s refs/pinned/mine");
   EXPECT_TRUE(root.starts_with("snapshot: full tree at #")) << root;
-  // It needs nothing else, and nobody needs it.
+  // The pin is self-contained, and nothing else depends on it.
   reopen();
   EXPECT_EQ(told("refs/pinned/mine"), before);
   ASSERT_TRUE(writer->unpin("mine"));
@@ -103,8 +105,9 @@ TEST_F(HistoryPinsTest, APinKeepsEachCommitOfItsTenMinutesWhenTheirEpochGoes) {
   EXPECT_EQ(fsck_complaints(repository), "");
 }
 
-// Their copies begin at the same commit, and two of them also end there.
-TEST_F(HistoryPinsTest, Bug_PinsOfOneMomentWereCopiedForEverAndWentTogether) {
+// Regression test. Pins whose copies start at the same commit were copied endlessly and deleted
+// together. Two of the pins here also end at the same commit.
+TEST_F(HistoryPinsTest, Bug_PinsOfSameRevisionAreIndependent) {
   for (int i = 0; i < 5; ++i) scenario.write("/a/" + std::to_string(i), "1");
   flush();
   const std::string before = told("main");
@@ -122,12 +125,12 @@ TEST_F(HistoryPinsTest, Bug_PinsOfOneMomentWereCopiedForEverAndWentTogether) {
   ASSERT_TRUE(writer->unpin("one"));
   reopen();
   EXPECT_EQ(told("refs/pinned/two"), before);
-  go_on_until_all_went();  // and the packs of the one that was removed
+  go_on_until_all_went();  // This also deletes the packs of the removed pin.
   EXPECT_EQ(told("refs/pinned/two"), before);
   EXPECT_EQ(fsck_complaints(repository), "");
 }
 
-TEST_F(HistoryPinsTest, Bug_APinInAnEpochThatWasBeingShortenedWasLost) {
+TEST_F(HistoryPinsTest, Bug_RejectsPinWhileEpochIsBeingTruncated) {
   constexpr std::uint64_t kSize = 1U << 20U;
   scenario.time_step_us = 50'000;
   adjust = [](store::HistoryOptions& options) { options.size = 0; };
@@ -150,7 +153,7 @@ TEST_F(HistoryPinsTest, Bug_APinInAnEpochThatWasBeingShortenedWasLost) {
   EXPECT_TRUE(writer->pin("mine", id_of(epoch)));
 }
 
-TEST_F(HistoryPinsTest, SaysWhyItRefusesAPin) {
+TEST_F(HistoryPinsTest, RejectsInvalidPins) {
   scenario.write("/a", "1");
   flush();
   const auto refused = [&](const std::string& name, const store::ObjectId& commit) {
@@ -171,7 +174,7 @@ TEST_F(HistoryPinsTest, SaysWhyItRefusesAPin) {
   EXPECT_EQ(id_of("main"), head);
 }
 
-TEST_F(HistoryPinsTest, ACrashPinsItselfAndALoopOfThemPushesOutNobody) {
+TEST_F(HistoryPinsTest, CrashCreatesPinAndCrashLoopEvictsNoOtherPins) {
   scenario.write("/local/domain/1/name", "web1");
   scenario.write("/local/domain/2/name", "../../heads/main");
   flush();
@@ -200,7 +203,7 @@ TEST_F(HistoryPinsTest, ACrashPinsItselfAndALoopOfThemPushesOutNobody) {
             "web1 (dom1): shutdown crash\n");
 }
 
-TEST_F(HistoryPinsTest, PinsStayWithinTheirShareAndTheOldestCrashGoesFirst) {
+TEST_F(HistoryPinsTest, EvictsOldestCrashPinAtSizeLimit) {
   constexpr DomId kCrashes = 45;
   scenario.time_step_us = 100'000'000;
   step = [this] {
@@ -225,12 +228,13 @@ TEST_F(HistoryPinsTest, PinsStayWithinTheirShareAndTheOldestCrashGoesFirst) {
   EXPECT_EQ(fsck_complaints(repository), "");
 }
 
-TEST_F(HistoryPinsTest, ADeathWhileAPinIsWrittenAnewLosesNothing) {
+TEST_F(HistoryPinsTest, WriterCrashWhileRewritingPinLosesNothing) {
   pin_mine();
   const std::string before = told("main");
   const std::string name = "refs/pinned/mine";
   const store::ObjectId old = id_of(name);
-  // The last publish before its epoch goes, and what follows.
+  // Find the publish during which the pin's epoch expires, and save a copy of the repository from
+  // just before it.
   const std::string whole = repository;
   const std::string copy = scratch.path() + "/before.git";
   const auto copy_to = [](const std::string& from, const std::string& to) {

@@ -1,4 +1,5 @@
-// Power cuts: what was said to be in the repository is there, and it can be used as it is.
+// Checks that after a power cut the repository contains everything that was reported as durable and
+// needs no repair.
 #include <algorithm>
 #include <cstdlib>
 #include <random>
@@ -11,8 +12,8 @@
 namespace vxs::history_test {
 namespace {
 
-// The longer a history, the longer git looks at it after each: `tests/long power-cuts` has other
-// seeds.
+// Kept low because the check after each cut gets slower as the history grows. `tests/long
+// power-cuts` repeats the test with other seeds.
 constexpr int kCuts = 25;
 unsigned seed() {
   const char* const wanted = std::getenv("VXS_POWER_CUT_SEED");
@@ -31,12 +32,13 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
     options_.boot_id = "boot-0";
     options_.version = "0.1";
     options_.sync = true;
-    options_.fold_rate = 0;         // what is folded is made again in other commits
-    options_.pack_bytes = 1 << 14;  // some packs are files from the beginning
+    options_.fold_rate = 0;         // Replay would squash records into different commits.
+    options_.pack_bytes = 1 << 14;  // Makes some packs stream to a file.
   }
 
-  // A daemon's life, which ends with its records or with the power. The journal has no record that
-  // a daemon before it said to be in history.
+  // Simulates one run of the daemon, which ends when all records are written or the power fails.
+  // Records that an earlier run reported as durable are skipped, as if the journal no longer had
+  // them.
   void live() {
     auto writer = store::open_history_writer(env_, options_);
     if (!writer) return expect_cut(writer.error());
@@ -54,7 +56,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
   }
 
   void expect_whole_packs() const {
-    if (env_.is_cut()) return;  // as it removed a replaced one, perhaps
+    if (env_.is_cut()) return;  // The cut may have interrupted the removal of a superseded pack.
     const std::string packs = "cd '" + repository_ + "'/objects/pack && ls ";
     EXPECT_EQ(shell(packs + "| grep '^pack.*idx$' | sed 's/idx$/pack/'").text,
               shell(packs + "| grep '^pack.*pack$'").text);
@@ -78,7 +80,7 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
     EXPECT_TRUE(env_.is_cut()) << error.message;
   }
 
-  // Packs that were replaced go when the next daemon begins, and not five minutes later.
+  // Makes the next run delete superseded packs at start-up instead of five minutes later.
   void let_grace_pass() {
     const std::string list = repository_ + "/vxenstored/obsolete";
     if (!env_.exists(list)) return;
@@ -99,11 +101,11 @@ class HistoryPowerCut : public ::testing::TestWithParam<bool> {
   store::HistoryOptions options_;
   std::mt19937_64 random_{seed() + 1};
   Scenario scenario_;
-  Seq durable_ = 0;           // as far as any daemon said
-  std::string durable_head_;  // of main, then
+  Seq durable_ = 0;           // Highest sequence number reported as durable.
+  std::string durable_head_;  // Head of main at that point.
 };
 
-TEST_P(HistoryPowerCut, WhatWasSaidToBeThereIsThereAndGitAcceptsAllOfIt) {
+TEST_P(HistoryPowerCut, DurableCommitsSurviveAndRepositoryStaysValid) {
   for (int cut = 0; cut < kCuts && !HasFailure(); ++cut) {
     SCOPED_TRACE("power cut " + std::to_string(cut));
     for (int i = 0; i < 40; ++i) scenario_.random_step(random_);
@@ -112,11 +114,12 @@ TEST_P(HistoryPowerCut, WhatWasSaidToBeThereIsThereAndGitAcceptsAllOfIt) {
     env_.restore_power(GetParam());
     if (durable_ != 0) {
       EXPECT_EQ(fsck_complaints(repository_), "");
-      EXPECT_TRUE(on_main().contains(durable_head_)) << "with all that came before it";
+      EXPECT_TRUE(on_main().contains(durable_head_)) << "a durable commit was lost";
     }
     if (cut % 2 == 0) let_grace_pass();
   }
-  // The journal has the records of what was visible and not on the disk yet: the same commits.
+  // Commits that were visible but not yet durable are replayed from the journal and must get the
+  // same ids.
   live();
   EXPECT_EQ(durable_, scenario_.last_seq());
   const auto there = on_main();

@@ -1,4 +1,4 @@
-// Values that are removed from a history that is there.
+// Tests the removal of values from existing history.
 #include <algorithm>
 #include <filesystem>
 #include <set>
@@ -21,7 +21,7 @@ class HistoryRedactTest : public HistoryFixture {
     scenario.keep_versions = false;
     reopen();
   }
-  // Everything that history has, with a secret now and then.
+  // Adds records of every kind, some of which contain the secret.
   void go_on(int steps) {
     constexpr std::size_t kTogether = 40;
     for (int i = 0; i < steps; ++i) {
@@ -47,7 +47,7 @@ class HistoryRedactTest : public HistoryFixture {
                  kSecret)
         .text;
   }
-  // What no value changes.
+  // Returns the commit metadata that redaction must not change.
   [[nodiscard]] std::string story() const {
     return shell(
                "cd " + repository +
@@ -58,18 +58,18 @@ class HistoryRedactTest : public HistoryFixture {
   [[nodiscard]] std::string ref_names() const {
     return git_ok(repository, "for-each-ref --format='%(refname)'");
   }
-  // Lets the writer go on until the new history is complete.
+  // Runs maintenance until the rewritten history is complete.
   void rewrite() {
     for (int i = 0; i < 100'000; ++i) {
       const auto more = writer->maintain();
       if (more) {
-        ASSERT_TRUE(*more) << "it stopped before its end";
+        ASSERT_TRUE(*more) << "maintenance stopped before the rewrite was complete";
         continue;
       }
       ASSERT_EQ(more.error().code, store::HistoryWriter::kWrittenAnew) << more.error().message;
       return;
     }
-    FAIL() << "it never ends";
+    FAIL() << "the rewrite did not finish";
   }
   void expect_good() {
     EXPECT_EQ(fsck_complaints(repository), "");
@@ -94,7 +94,7 @@ class HistoryRedactTest : public HistoryFixture {
     EXPECT_NE(log("--all --grep='data/pw <redacted>' --format=%s"), "");
     expect_good();
     EXPECT_EQ(writer->stats().to_redact_bytes, 0U);
-    // And none comes back.
+    // Later writes must be redacted too.
     go_on(100);
     reopen();
     go_on(100);
@@ -106,9 +106,9 @@ class HistoryRedactTest : public HistoryFixture {
   std::mt19937_64 random{5};
 };
 
-TEST_F(HistoryRedactTest, NoObjectHasTheValuesAndAllElseIsTold) { expect_redacted(); }
+TEST_F(HistoryRedactTest, RemovesValuesAndPreservesEverythingElse) { expect_redacted(); }
 
-TEST_F(HistoryRedactTest, SoItIsInAHistoryWithoutASize) {
+TEST_F(HistoryRedactTest, WorksWithoutSizeLimit) {
   size_with_secrets = 0;
   reopen();
   expect_redacted();
@@ -139,11 +139,12 @@ TEST_F(HistoryRedactTest, CredentialsAreRemovedFromObjectsRollupsAndTheIndex) {
   expect_good();
 }
 
-// A history that begins with a whole tree has the same first commit in main, `minutes` and `hours`.
-TEST_F(HistoryRedactTest, Bug_WhatMinutesAndHoursBeginWithWentWithTheFirstEpoch) {
+// Regression test. If a history starts with a snapshot, main, rollup/1m and rollup/1h share their
+// root commit. After redaction, that commit was deleted together with the first epoch.
+TEST_F(HistoryRedactTest, Bug_RollupRootSurvivesExpiryOfFirstEpoch) {
   size_with_secrets = 1U << 20U;
   reopen();
-  for (int i = 0; i < 60; ++i) {  // and nobody changes them later
+  for (int i = 0; i < 60; ++i) {  // These nodes are never changed again.
     scenario.write("/still/" + std::to_string(i), std::to_string(random()));
   }
   added = scenario.records().size();
@@ -154,8 +155,8 @@ TEST_F(HistoryRedactTest, Bug_WhatMinutesAndHoursBeginWithWentWithTheFirstEpoch)
     return std::filesystem::exists(repository + '/' + ref);
   };
   for (int i = 0; i < 50 && !is_there("refs/heads/rollup/1h"); ++i) go_on(10);
-  const auto root = [this](const std::string& line) {
-    return git_ok(repository, "rev-list --max-parents=0 " + line);
+  const auto root = [this](const std::string& revision) {
+    return git_ok(repository, "rev-list --max-parents=0 " + revision);
   };
   ASSERT_EQ(root("main"), root("rollup/1m"));
   ASSERT_EQ(root("main"), root("rollup/1h"));
@@ -169,12 +170,12 @@ TEST_F(HistoryRedactTest, Bug_WhatMinutesAndHoursBeginWithWentWithTheFirstEpoch)
   ASSERT_EQ(root(epochs.front()), root("main"));
   for (int i = 0; i < 200 && std::ranges::any_of(epochs, is_there); ++i) go_on(40);
   EXPECT_TRUE(std::ranges::none_of(epochs, is_there));
-  go_on(200);  // until its packs went, too
+  go_on(200);  // Continue until the epoch's packs are deleted too.
   expect_good();
 }
 
-TEST_F(HistoryRedactTest, Bug_PackedRefsSaidThatTheyAreSortedAndWereNot) {
-  go_on(150);  // conflicts have numbers of one digit to three
+TEST_F(HistoryRedactTest, Bug_PackedRefsAreSortedAfterRewrite) {
+  go_on(150);  // Creates conflict refs with one to three digits.
   ASSERT_TRUE(writer->redact_history("/local/domain/*/data/pw"));
   rewrite();
   reopen();
@@ -186,7 +187,7 @@ TEST_F(HistoryRedactTest, Bug_PackedRefsSaidThatTheyAreSortedAndWereNot) {
   EXPECT_TRUE(std::ranges::is_sorted(names));
 }
 
-TEST_F(HistoryRedactTest, NewRecordsAreWrittenMeanwhile) {
+TEST_F(HistoryRedactTest, AcceptsNewRecordsDuringRewrite) {
   go_on(600);
   ASSERT_TRUE(writer->redact_history("/local/domain/**"));
   std::vector<store::Change> changes;
@@ -208,12 +209,12 @@ TEST_F(HistoryRedactTest, NewRecordsAreWrittenMeanwhile) {
   expect_good();
 }
 
-TEST_F(HistoryRedactTest, ANewHistoryThatIsNotWholeTakesNoPlace) {
+TEST_F(HistoryRedactTest, DoesNotInstallIncompleteRewrite) {
   go_on(100);
   const std::string before = story();
   ASSERT_TRUE(writer->redact_history("/local/domain/*/data/pw"));
   rewrite();
-  // Whoever still has the old writer spoils nothing.
+  // Further calls on the old writer must fail without doing any damage.
   EXPECT_FALSE(writer->maintain());
   EXPECT_FALSE(writer->publish());
   EXPECT_FALSE(writer->redact_history("/a"));
@@ -230,7 +231,7 @@ TEST_F(HistoryRedactTest, ANewHistoryThatIsNotWholeTakesNoPlace) {
   expect_good();
 }
 
-TEST_F(HistoryRedactTest, ADeathMeanwhileLeavesTheOldHistoryOrTheNewOne) {
+TEST_F(HistoryRedactTest, CrashLeavesEitherOldOrNewHistory) {
   size_with_secrets = 1U << 20U;
   reopen();
   go_on(150);
@@ -256,7 +257,7 @@ TEST_F(HistoryRedactTest, ADeathMeanwhileLeavesTheOldHistoryOrTheNewOne) {
     while (dying->maintain().value_or(false)) {
     }
     dying.reset();
-    // The next one may die too, while the new history takes its place.
+    // The next writer can also crash, while it installs the new history.
     reached_end = store::open_history_writer(failing, options).has_value();
     EXPECT_EQ(fsck_complaints(repository), "");
     reopen();
@@ -272,7 +273,7 @@ TEST_F(HistoryRedactTest, ADeathMeanwhileLeavesTheOldHistoryOrTheNewOne) {
   EXPECT_TRUE(reached_end);
 }
 
-TEST(RedactedMessage, LeavesOutWhatIsHiddenAndNothingElse) {
+TEST(RedactedMessage, RedactsOnlyMatchingValues) {
   const store::Redaction redaction({"/tool/*", "/local/domain/*/state"});
   const auto redacted = [&](const std::string& subject, const std::string& requests,
                             const std::string& branch = {}) {
@@ -303,7 +304,7 @@ TEST(RedactedMessage, LeavesOutWhatIsHiddenAndNothingElse) {
   }
 }
 
-TEST(Redaction, ReachesWhatIsOnTheWayToAHiddenValueOrBelowOne) {
+TEST(Redaction, ReachesMatchingPathsAndTheirAncestors) {
   const auto reaches = [](const std::string& glob, const std::string& path) {
     return store::Redaction({glob}).reaches(path);
   };

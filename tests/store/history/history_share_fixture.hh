@@ -1,4 +1,4 @@
-// A writer whose guests may add little to history.
+// Fixture with a writer whose per-guest history quota is small.
 #pragma once
 
 #include <algorithm>
@@ -33,7 +33,7 @@ class HistoryShareTest : public HistoryFixture {
     for (char& c : text) c = static_cast<char>('a' + random() % 26);
     return text;
   }
-  // dom5 writes until it has had its share.
+  // Writes as `domid` until the guest is over its history quota.
   void use_up(DomId domid = 5) {
     const std::string path = "/local/domain/" + std::to_string(domid) + "/data/full";
     while (!is_beyond(domid)) {
@@ -41,7 +41,7 @@ class HistoryShareTest : public HistoryFixture {
       flush();
     }
   }
-  // Of a domain, as the record after all others.
+  // Adds a domain state record after all pending records.
   void state(const store::StateChange& change) {
     flush();
     const store::StartRecord place = scenario.start("boot-0").start;
@@ -54,7 +54,7 @@ class HistoryShareTest : public HistoryFixture {
     const auto all = beyond();
     return std::ranges::find(all, domid) != all.end();
   }
-  // What waits becomes a commit.
+  // Writes the pending aggregate commit, as at a clean shutdown.
   void end() {
     flush();
     const auto done = writer->sum_up(store::HistoryWriter::kAtTheEnd);
@@ -63,7 +63,8 @@ class HistoryShareTest : public HistoryFixture {
   }
   std::uint64_t commits() { return std::stoul(git_ok(repository, "rev-list --count main")); }
   std::string subject() { return log("-1 --format=%s main"); }
-  // What history says of a tree, with the values of those paths left out.
+  // Returns the tree image expected in the history if the values of paths matching `pattern` are
+  // omitted.
   TreeImage image_without(const std::string& pattern) {
     TreeImage image = image_of(scenario.tree());
     for (auto& [path, text] : image) {
@@ -80,7 +81,7 @@ class HistoryShareTest : public HistoryFixture {
     }
     return path;
   }
-  // One request, or a transaction whose changes build on each other.
+  // Generates a single request, or a transaction whose changes can depend on each other.
   void some_step(DomId domid) {
     const auto dice = random() % 10;
     const std::string path = some_path();

@@ -1,5 +1,5 @@
-// What is left of guests beyond their share: for the next writer, for readers, and for the way
-// back.
+// Checks how the changes of over-quota guests appear to a restarted writer, to readers, and when
+// the tree is restored from the history.
 #include <array>
 
 #include "store/history_reader/blame.hh"
@@ -14,16 +14,16 @@ namespace {
 
 namespace reader = store::reader;
 
-// Killed at any time: what was held back in memory only comes from the state, and what others did
-// meanwhile keeps its own commits.
-TEST_F(HistoryShareTest, AWriterThatDiedWithASummaryIsMadeUpFor) {
+// A crash loses the pending aggregate, which exists only in memory, so its changes are recovered
+// from the store's tree. Changes by other domains in the meantime keep their own commits.
+TEST_F(HistoryShareTest, RecoversAggregateLostInCrash) {
   use_up();
   scenario.write("/local/domain/5/data/new", "by the guest", 5);
   scenario.remove("/local/domain/5/gone", 5);
   flush();
-  reopen();  // as after kill -9
+  reopen();  // Simulates kill -9.
   ASSERT_TRUE(writer->lacks_summary());
-  EXPECT_EQ(beyond(), std::vector<DomId>{5}) << "its share does not begin anew";
+  EXPECT_EQ(beyond(), std::vector<DomId>{5}) << "a restart must not reset the quota";
   scenario.write("/local/domain/5/data/new", "by dom0", 0);
   scenario.write("/tool/x", "1", 0);
   scenario.write("/local/domain/5/gone/below", "by dom0", 0);
@@ -36,13 +36,13 @@ TEST_F(HistoryShareTest, AWriterThatDiedWithASummaryIsMadeUpFor) {
   EXPECT_FALSE(writer->lacks_summary());
   publish();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()))
-      << "values of nodes that dom0 owns are there again";
+      << "values of nodes owned by dom0 must be restored";
   reopen();
   EXPECT_FALSE(writer->lacks_summary());
   expect_sound();
 }
 
-TEST_F(HistoryShareTest, MakingUpForASummaryKeepsTheValuesThatHistoryHas) {
+TEST_F(HistoryShareTest, AggregateRecoveryKeepsStoredValues) {
   const auto own = scenario.perms({{5, protocol::Access::kNone, 0}});
   scenario.set_perms("/local/domain/5/data/old", own);
   use_up();
@@ -58,7 +58,7 @@ TEST_F(HistoryShareTest, MakingUpForASummaryKeepsTheValuesThatHistoryHas) {
   EXPECT_EQ(git_ok(repository, data + "new"), "<omitted>\n");
 }
 
-TEST_F(HistoryShareTest, AGuestBeyondItsShareStaysSoOverAnotherWriterAndAReboot) {
+TEST_F(HistoryShareTest, OverQuotaStateSurvivesWriterRestartAndReboot) {
   const auto known = [](DomId domid) {
     return store::DomainKnown{.domid = domid, .incarnation = 0, .handle = {1, 2, 3, 200}};
   };
@@ -73,7 +73,7 @@ TEST_F(HistoryShareTest, AGuestBeyondItsShareStaysSoOverAnotherWriterAndAReboot)
   EXPECT_TRUE(is_beyond(6));
 }
 
-TEST_F(HistoryShareTest, AnOrderlyEndLeavesNothingBehind) {
+TEST_F(HistoryShareTest, CleanShutdownLeavesNoPendingAggregate) {
   use_up();
   scenario.write("/local/domain/5/data/new", "by the guest", 5);
   end();
@@ -84,7 +84,7 @@ TEST_F(HistoryShareTest, AnOrderlyEndLeavesNothingBehind) {
   EXPECT_EQ(subject(), "dom0: write /local/domain/5/data/new <omitted>→\"by dom0\"\n");
 }
 
-TEST_F(HistoryShareTest, VxsFindsWhatASummaryTells) {
+TEST_F(HistoryShareTest, ReadersFindChangesInAggregateCommit) {
   use_up();
   end();
   for (int i = 0; i < 100; ++i) {
@@ -123,7 +123,7 @@ TEST_F(HistoryShareTest, VxsFindsWhatASummaryTells) {
   const auto moment =
       reader::resolve_moment(opened, {reader::Moment::Kind::kSeq, by_dom0, 0, 0, ""});
   ASSERT_TRUE(moment);
-  EXPECT_EQ(*moment, head) << "the tree after it has what the guest did before";
+  EXPECT_EQ(*moment, head) << "the tree at this revision must include the guest's earlier changes";
 
   const auto blamed = reader::blame(opened, head, "/local/domain/5/data/n120");
   ASSERT_TRUE(blamed);
@@ -132,7 +132,7 @@ TEST_F(HistoryShareTest, VxsFindsWhatASummaryTells) {
   EXPECT_EQ(reader::domain_of(blamed->front().value_by.commit), DomId{5});
 }
 
-TEST_F(HistoryShareTest, TheWayBackNamesWhatIsMissing) {
+TEST_F(HistoryShareTest, LoadingTreeReportsOmittedValues) {
   use_up();
   scenario.write("/local/domain/5/data/empty", "", 5);
   end();

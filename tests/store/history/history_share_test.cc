@@ -1,5 +1,5 @@
-// Guests beyond their share of history: what it costs, what is left of it, and that others do not
-// notice.
+// Tests the history quota: how much space an over-quota guest uses, what is still recorded, and
+// that other domains are unaffected.
 #include <algorithm>
 #include <array>
 #include <random>
@@ -20,12 +20,12 @@ namespace reader = store::reader;
 
 constexpr std::int64_t kMinuteUs = 60'000'000;
 
-TEST_F(HistoryShareTest, AFloodOfValuesEndsWithItsShareAndOthersStaySingle) {
+TEST_F(HistoryShareTest, LimitsValueFloodWithoutAffectingOtherDomains) {
   a_day = 1'000'000;
   reopen();
   unsigned by_dom0 = 0;
   scenario.keep_versions = false;
-  for (int i = 0; i < 20'000; ++i) {  // 40 MB within 20 s
+  for (int i = 0; i < 20'000; ++i) {  // 40 MB in 20 s.
     scenario.write("/local/domain/5/data/" + std::to_string(i % 380), random_text(2000), 5);
     if (i % 500 != 0) continue;
     scenario.write("/tool/x", std::to_string(i));
@@ -35,7 +35,8 @@ TEST_F(HistoryShareTest, AFloodOfValuesEndsWithItsShareAndOthersStaySingle) {
   }
   end();
   std::printf("  %ju bytes, %ju commits\n", writer->stats().bytes, writer->stats().commits);
-  // The share, the record that goes beyond it, one summary, what dom0 wrote, and 40 packs' indexes.
+  // Allows for the quota, the record that exceeds it, one aggregate commit, dom0's writes and the
+  // indexes of 40 packs.
   EXPECT_LT(writer->stats().bytes, 250'000U);
   EXPECT_EQ(lines(log("--format=%H --author=dom0@ --since=@1700000000 main")).size(), by_dom0 + 3);
   EXPECT_EQ(image_of_commit(repository, "main"), image_without("^/local/domain/5/data/[0-9]"));
@@ -43,7 +44,7 @@ TEST_F(HistoryShareTest, AFloodOfValuesEndsWithItsShareAndOthersStaySingle) {
   expect_sound();
 }
 
-TEST_F(HistoryShareTest, WritesToNodesThatAreLeftOutMakeNoCommitAndNoPack) {
+TEST_F(HistoryShareTest, WritesToOmittedNodesCreateNoCommitOrPack) {
   use_up();
   end();
   const auto before = commits();
@@ -62,7 +63,7 @@ TEST_F(HistoryShareTest, WritesToNodesThatAreLeftOutMakeNoCommitAndNoPack) {
   EXPECT_EQ(writer->durable_seq(), scenario.last_seq());
 }
 
-TEST_F(HistoryShareTest, NamesReachHistoryOnceAMinuteInOneCommitWithALineForEach) {
+TEST_F(HistoryShareTest, AggregatesChangesOncePerMinuteWithOneLinePerNode) {
   use_up();
   end();
   const auto before = commits();
@@ -80,7 +81,7 @@ TEST_F(HistoryShareTest, NamesReachHistoryOnceAMinuteInOneCommitWithALineForEach
                      5);
   scenario.write("/tool/x", "meanwhile");
   flush();
-  EXPECT_EQ(commits(), before + 1) << "that of dom0";
+  EXPECT_EQ(commits(), before + 1) << "only dom0's write should be committed";
   EXPECT_EQ(git_ok(repository, "rev-parse main:local/domain/~0xx/5"), old_tree);
 
   scenario.time_step_us = kMinuteUs;
@@ -106,23 +107,23 @@ TEST_F(HistoryShareTest, NamesReachHistoryOnceAMinuteInOneCommitWithALineForEach
   has("Request: create /local/domain/5/secret/a <redacted>");
   has("Request: perms /local/domain/5/data/full r5");
   EXPECT_EQ(message.find("short-lived"), std::string::npos);
-  // What the hash is good for.
+  // The hash is the value's Git blob id, so a suspected value can be verified.
   const std::string id = shell("printf 'third\\n' | git hash-object --stdin").text.substr(0, 12);
   EXPECT_NE(message.find(id), std::string::npos);
   expect_sound();
 }
 
-TEST_F(HistoryShareTest, WhatOthersDoToTheSameNodesFitsAndStaysSingle) {
+TEST_F(HistoryShareTest, OtherDomainsWritingPendingNodesGetOwnCommits) {
   use_up();
   end();
   const auto before = commits();
   scenario.write("/local/domain/5/data/new", "by the guest", 5);
-  scenario.write("/local/domain/5/data/new", "by dom0", 0);  // a summary first
+  scenario.write("/local/domain/5/data/new", "by dom0", 0);  // Forces an aggregate commit.
   scenario.remove("/local/domain/5/gone", 5);
   scenario.write("/local/domain/5/gone/below", "by dom0 again", 0);
   scenario.write("/local/domain/5/data/deep/er", "x", 5);
-  scenario.write("/local/domain/5/other", "beside it", 0);  // nothing to do with it
-  scenario.remove("/local/domain/5/data", 0);               // needs no summary
+  scenario.write("/local/domain/5/other", "beside it", 0);  // Unrelated to pending changes.
+  scenario.remove("/local/domain/5/data", 0);               // Needs no aggregate commit.
   flush();
   EXPECT_EQ(commits(), before + 4 + 2);
   EXPECT_EQ(log("-4 --author=dom0@ --format=%s main"),
@@ -134,9 +135,9 @@ TEST_F(HistoryShareTest, WhatOthersDoToTheSameNodesFitsAndStaysSingle) {
   expect_sound();
 }
 
-// What waits costs nothing if it goes before it is written, and whoever writes to one of the nodes
-// needs that one only.
-TEST_F(HistoryShareTest, NeitherAnEndNorWritesOfOthersMakeWaitingNamesCommits) {
+// Pending nodes cost nothing if they are removed before the aggregate is written. If another domain
+// writes to a pending node, only that node is committed.
+TEST_F(HistoryShareTest, RemovalsAndForeignWritesDoNotFlushPendingNodes) {
   use_up();
   end();
   const auto before = writer->stats().bytes;
@@ -151,15 +152,17 @@ TEST_F(HistoryShareTest, NeitherAnEndNorWritesOfOthersMakeWaitingNamesCommits) {
     scenario.write("/local/domain/5/name", "again", 0);
     flush();
   }
-  EXPECT_LT(writer->stats().bytes - before, 50'000U) << "4 MB of names came and went";
+  EXPECT_LT(writer->stats().bytes - before, 50'000U)
+      << "4 MB of short-lived names should not be stored";
   EXPECT_FALSE(is_beyond(6));
   end();
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   expect_sound();
 }
 
-// Whoever writes to a node that waits pays for the write and not for the summary before it.
-TEST_F(HistoryShareTest, ASummaryIsChargedToItsGuestsAlone) {
+// A domain that writes to a pending node is charged for its own write, but not for the aggregate
+// commit that has to precede it.
+TEST_F(HistoryShareTest, AggregateIsChargedOnlyToOverQuotaGuests) {
   use_up();
   end();
   int written = 0;
@@ -172,8 +175,8 @@ TEST_F(HistoryShareTest, ASummaryIsChargedToItsGuestsAlone) {
   EXPECT_GT(written, 15);
 }
 
-// Each name that waits is longer than the last and the beginning of the one that is written.
-TEST_F(HistoryShareTest, NamesThatWaitMakeWritesBesideThemNoDearer) {
+// Worst case for path lookup: the pending names are ever longer prefixes of the name being written.
+TEST_F(HistoryShareTest, PendingNodesDoNotSlowDownSiblingWrites) {
   const std::string name(62, 'a');
   std::vector<std::string> directories = {"/local/domain/5"};
   while (directories.size() < 16) directories.push_back(directories.back() + '/' + name);
@@ -197,9 +200,9 @@ TEST_F(HistoryShareTest, NamesThatWaitMakeWritesBesideThemNoDearer) {
   EXPECT_LT(processor_time(), alone * 4);
 }
 
-// Guests beyond their share, others and transactions in the same small tree: whatever they do, and
-// wherever the writer dies, history comes to what the store has.
-TEST_F(HistoryShareTest, WhateverWaitsHistoryEndsWithTheTreeOfTheStore) {
+// Over-quota guests and other domains run random requests and transactions on one small tree, with
+// random writer crashes. The history must always converge to the store's tree.
+TEST_F(HistoryShareTest, HistoryConvergesToStoreTree) {
   a_day = 1000;
   reopen();
   use_up(5);
@@ -226,8 +229,9 @@ TEST_F(HistoryShareTest, WhateverWaitsHistoryEndsWithTheTreeOfTheStore) {
   expect_sound();
 }
 
-// What a flood of names costs is earned before more of them are written.
-TEST_F(HistoryShareTest, AFloodOfNamesStaysWithinTheShareToo) {
+// After a large aggregate commit, the next one is delayed until the quota has refilled by that
+// amount.
+TEST_F(HistoryShareTest, LimitsFloodOfNames) {
   a_day = 1'000'000;
   reopen();
   use_up();
@@ -236,7 +240,7 @@ TEST_F(HistoryShareTest, AFloodOfNamesStaysWithinTheShareToo) {
   scenario.time_step_us = kMinuteUs / 30;
   scenario.keep_versions = false;
   std::vector<std::string> names;
-  for (int i = 0; i < 24 * 60 * 15; ++i) {  // a day
+  for (int i = 0; i < 24 * 60 * 15; ++i) {  // Simulates one day.
     names.push_back("/local/domain/5/data/" + random_text(250));
     scenario.write(names.back(), "", 5);
     if (names.size() > 400) {
@@ -247,12 +251,13 @@ TEST_F(HistoryShareTest, AFloodOfNamesStaysWithinTheShareToo) {
   flush();
   std::printf("  %ju bytes in a day\n", writer->stats().bytes - before);
   EXPECT_LT(writer->stats().bytes - before, a_day + 400'000);
-  EXPECT_GT(writer->stats().bytes - before, a_day / 4) << "it does get its share";
+  EXPECT_GT(writer->stats().bytes - before, a_day / 4)
+      << "the guest should be able to use its quota";
   expect_sound();
 }
 
-// Each write of a path 900 directories deep makes as many trees.
-TEST_F(HistoryShareTest, TransactionsConflictsDeepPathsAndFoldsAreAllCharged) {
+// Each write to a path 900 directories deep creates 900 tree objects.
+TEST_F(HistoryShareTest, ChargesTransactionsConflictsDeepPathsAndSquashedCommits) {
   std::string deep = "/local/domain/7";
   for (int i = 0; i < 900; ++i) deep += "/d";
   const auto bytes_until_beyond = [&](DomId domid, const std::function<void(int)>& step) {
@@ -264,7 +269,7 @@ TEST_F(HistoryShareTest, TransactionsConflictsDeepPathsAndFoldsAreAllCharged) {
     }
     return ~std::uint64_t{0};
   };
-  const std::uint64_t packs_besides = 3;  // indexes and trailers of tiny packs
+  const std::uint64_t packs_besides = 3;  // Allows for the indexes and trailers of tiny packs.
   const std::uint64_t most = at_once * packs_besides + 300'000;
   EXPECT_LT(bytes_until_beyond(7, [&](int i) { scenario.write(deep, std::to_string(i), 7); }),
             most);
@@ -284,7 +289,7 @@ TEST_F(HistoryShareTest, TransactionsConflictsDeepPathsAndFoldsAreAllCharged) {
                                      9, scenario.last_seq(), "/tool/x", scenario.last_seq());
                                }),
             most);
-  writer->note_lag(60'000'000);  // everybody's records share commits
+  writer->note_lag(60'000'000);  // Squashes the records of all domains together.
   EXPECT_LT(bytes_until_beyond(10,
                                [&](int) {
                                  for (int i = 0; i < 10; ++i) {
@@ -293,7 +298,7 @@ TEST_F(HistoryShareTest, TransactionsConflictsDeepPathsAndFoldsAreAllCharged) {
                                  }
                                }),
             most);
-  EXPECT_FALSE(is_beyond(11)) << "it paid for another";
+  EXPECT_FALSE(is_beyond(11)) << "dom11 was charged for another domain's writes";
 }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// A repository of constant size: stretches of single commits end and go, and what they did remains.
+// Tests the repository size limit: epochs end and expire, and their changes are kept in the
+// rollups.
 #include <cstdlib>
 #include <filesystem>
 #include <map>
@@ -32,7 +33,7 @@ class HistorySizeTest : public HistoryFixture {
     adjust = [this](store::HistoryOptions& options) { options.size = size; };
     reopen();
   }
-  // Makes and publishes records until `is_enough`.
+  // Adds and publishes records until `condition` returns true.
   template <typename Enough>
   void go_on(Enough&& is_enough) {
     for (int i = 0; i < 20'000 && !HasFatalFailure(); ++i) {
@@ -44,7 +45,7 @@ class HistorySizeTest : public HistoryFixture {
       most = std::max(most, bytes_of(repository));
       if (is_enough()) return;
     }
-    FAIL() << "it never happened";
+    FAIL() << "the condition was never met";
   }
   void write_as_guest(unsigned vms) {
     const auto domid = static_cast<DomId>(1 + random() % vms);
@@ -67,7 +68,7 @@ class HistorySizeTest : public HistoryFixture {
                                                std::filesystem::directory_iterator(path), {}))
                                          : 0;
   }
-  // How often the log has each record.
+  // Returns how many times each sequence number appears in the log.
   [[nodiscard]] std::map<Seq, int> logged() const {
     const auto opened = reader::Repository::open(repository);
     std::map<Seq, int> seqs;
@@ -94,7 +95,7 @@ class HistorySizeTest : public HistoryFixture {
     std::string differences;
     for (const auto& [seq, count] : told) {
       if (count != 1 || !expected.contains(seq)) {
-        differences += std::to_string(seq) + " is told " + std::to_string(count) + " times\n";
+        differences += std::to_string(seq) + " is logged " + std::to_string(count) + " times\n";
       }
     }
     for (auto at = expected.upper_bound(minutes_since); at != expected.end(); ++at) {
@@ -103,17 +104,18 @@ class HistorySizeTest : public HistoryFixture {
     EXPECT_EQ(differences, "");
     if (minutes_since != 0) expect_hours_are_whole();
   }
-  // After this record each one is told; 0: from the beginning on.
+  // Returns the sequence number after which rollup/1m lists every record, or 0 if it has not been
+  // trimmed.
   [[nodiscard]] Seq minutes_begin() const {
     const std::string format = "--format='%(trailers:key=Rollup-Start,valueonly,separator=)'";
     const Output log = git(repository, "log " + format + " rollup/1m --");
-    if (log.status != 0) return 0;  // written without a size limit: no rollup yet
+    if (log.status != 0) return 0;  // No rollup exists if there was no size limit.
     for (const std::string& line : lines(log.text)) {
       if (!line.empty()) return std::stoull(line);
     }
     return 0;
   }
-  // They count every record that they stand for, from where they begin.
+  // Checks that the record counts in rollup/1h add up to the number of records in its range.
   void expect_hours_are_whole() {
     std::uint64_t counted = 0;
     Seq first = 0, last = 0;
@@ -121,7 +123,7 @@ class HistorySizeTest : public HistoryFixture {
         "--format='%(trailers:key=Seq,valueonly,separator=) "
         "%(trailers:key=Squashed,valueonly,separator=)'";
     for (const std::string& line : lines(git_ok(repository, "log " + format + " rollup/1h"))) {
-      if (line == " ") continue;  // the snapshot where older ones went
+      if (line == " ") continue;  // The snapshot that replaces trimmed commits.
       std::istringstream words(line);
       std::string range;
       std::uint64_t count = 1;
@@ -150,7 +152,7 @@ class HistorySizeTest : public HistoryFixture {
     EXPECT_TRUE(opened) << opened.error().message;
     return opened ? *std::move(opened) : nullptr;
   }
-  // Makes the repository again at `path` as it was before the last publish.
+  // Recreates the repository at `path` in its state before the last publish.
   void repeat_all_but_the_last(const std::string& path) {
     const auto again = writer_of(*env, path);
     std::size_t at = 0;
@@ -173,7 +175,8 @@ class HistorySizeTest : public HistoryFixture {
     }
     return {};
   }
-  // The writer dies at each step of the last publish in turn, and another one goes on.
+  // Crashes the writer at each step of the last publish in turn, and checks that a new writer
+  // recovers.
   void expect_whole_after_each_death() {
     const std::string before = scratch.path() + "/before.git";
     const std::string whole = repository;
@@ -190,7 +193,7 @@ class HistorySizeTest : public HistoryFixture {
       auto done = try_to_add(*dying, last_publish, added);
       if (done) done = dying->publish();
       reached_end = failing.operations() <= at;
-      EXPECT_TRUE(done || !reached_end);  // packs that cannot be joined are no failure
+      EXPECT_TRUE(done || !reached_end);  // Compaction errors do not fail publish().
       dying.reset();
       EXPECT_EQ(fsck_complaints(repository), "");
       const auto next = writer_of(*env, repository);
@@ -205,7 +208,7 @@ class HistorySizeTest : public HistoryFixture {
     repository = whole;
   }
 
-  // In each pack that has it.
+  // Corrupts object `id` in every pack that contains it.
   void damage(const std::string& id) {
     const std::string script =
         "cd '" + repository + "/objects/pack' && for index in *.idx; do " +
@@ -217,18 +220,18 @@ class HistorySizeTest : public HistoryFixture {
   }
 
   std::uint64_t size = kSize;
-  std::size_t together = 40;  // records in each publish
-  bool is_same = true;        // the commits after a death are those that there would have been
+  std::size_t together = 40;  // Records per publish.
+  bool is_same = true;  // Whether recovery must reproduce the commit ids of a run without a crash.
   std::uint64_t most = 0;
-  std::vector<std::size_t> publishes;  // up to which record each was
-  std::size_t last_publish = 0;        // and from which one the last
+  std::vector<std::size_t> publishes;  // End index of the records of each publish.
+  std::size_t last_publish = 0;        // Index of the first record of the last publish.
   std::mt19937_64 random{3};
 };
 
-TEST_F(HistorySizeTest, TellsEveryRecordOnceAcrossEpochsThatEndedAndThatWent) {
+TEST_F(HistorySizeTest, LogsEveryRecordOnceAcrossEndedAndExpiredEpochs) {
   go_on([&] { return epoch_files() > 0; });
   expect_whole();
-  // Each commit of the epoch is there, and main goes on from its minutes.
+  // The epoch keeps all its commits, and main continues from the corresponding rollup commits.
   const std::string first = epochs().front();
   const std::string end = "--grep='^Previous-Epoch: " + first.substr(first.rfind('/') + 1) + "$'";
   EXPECT_EQ(git_ok(repository, "log --format=%T " + end + " main"),
@@ -240,18 +243,18 @@ TEST_F(HistorySizeTest, TellsEveryRecordOnceAcrossEpochsThatEndedAndThatWent) {
   expect_whole();
   EXPECT_GE(epochs().size(), 12U);
   EXPECT_LE(most, kSize);
-  // Nobody needs what went.
+  // No remaining object refers to an expired one.
   const std::string clone = scratch.path() + "/clone.git";
   git_ok(repository, "clone -q --mirror . " + clone);
   EXPECT_EQ(fsck_complaints(clone), "");
-  // What a transaction of before the seam was based on is no longer in its epoch.
+  // A transaction can be based on a commit from before the epoch boundary.
   reopen();
   go_on([] { return true; });
   expect_whole();
 }
 
-// Its main was fetched from an archive; the last records come from a copy of the journal.
-TEST_F(HistorySizeTest, AHostThatTakesOverWithinAnEpochMakesTheSameCommits) {
+// The new host fetches main from an archive and gets the latest records from a copy of the journal.
+TEST_F(HistorySizeTest, FailoverWithinEpochProducesSameCommits) {
   go_on([&] { return epoch_files() >= 3; });
   const std::string taken = scratch.path() + "/taken.git";
   git_ok(repository, "clone -q --bare --single-branch --branch main . " + taken);
@@ -267,12 +270,13 @@ TEST_F(HistorySizeTest, AHostThatTakesOverWithinAnEpochMakesTheSameCommits) {
   expect_whole();
 }
 
-/// `tests/long month` has ten times as many records.
+/// Scale factor for the number of records: 10 under `tests/long month`, otherwise 1.
 int ten_if_long() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; }
 
-// Days at 50 changes a second in 8 GB: as many epochs come and go in a day at a fortieth of the
-// changes, in a 1,200th of the size. The long form has a month.
-TEST_F(HistorySizeTest, AMonthNeverExceedsTheSizeAndHasNoGap) {
+// Models a host with 50 changes per second and an 8 GiB limit, at 1/40 of the change rate and
+// 1/1200 of the size. One simulated day then goes through as many epochs as a month on that host.
+// By default the test covers three days of that host; `tests/long month` covers the whole month.
+TEST_F(HistorySizeTest, StaysWithinLimitForOneMonthWithoutGaps) {
   const int changes = 10'800 * ten_if_long();
   size = (std::uint64_t{8} << 30U) / 1200;
   scenario.keep_versions = false;
@@ -291,11 +295,12 @@ TEST_F(HistorySizeTest, AMonthNeverExceedsTheSizeAndHasNoGap) {
   EXPECT_GE(epoch_files(), 12U);
   const std::map<Seq, int> told = logged();
   EXPECT_GT(told.size(), static_cast<std::size_t>(changes) / 20);
-  RecordProperty("records_told", static_cast<int>(told.size()));
+  RecordProperty("records_logged", static_cast<int>(told.size()));
 }
 
-// Twelve days, at a 400th of the size and of the changes; in the long form at a fortieth.
-TEST_F(HistorySizeTest, AtFiveChangesASecondEachOfTheLastFourDaysIsThere) {
+// Models twelve days with both the size and the number of changes scaled to 1/400 (1/40 under
+// `tests/long month`).
+TEST_F(HistorySizeTest, KeepsFourDaysAtFiveChangesPerSecond) {
   const int a_day = 5 * 86'400 / 400 * ten_if_long();
   size = (std::uint64_t{8} << 30U) / 400 * static_cast<std::uint64_t>(ten_if_long());
   scenario.keep_versions = false;
@@ -308,18 +313,18 @@ TEST_F(HistorySizeTest, AtFiveChangesASecondEachOfTheLastFourDaysIsThere) {
     ASSERT_LE(bytes_of(repository), size) << i;
   }
   flush();
-  // Minutes are folded commits.
+  // Count only full-resolution commits. Rollup commits have a Squashed trailer.
   const auto single = lines(git_ok(repository,
                                    "log --format=%h --invert-grep --grep='^Squashed: ' "
                                    "main --glob='refs/epochs/*' --not rollup/1m"))
                           .size();
-  EXPECT_LT(single, std::size_t{12} * static_cast<std::size_t>(a_day)) << "nothing went";
+  EXPECT_LT(single, std::size_t{12} * static_cast<std::size_t>(a_day)) << "no commits expired";
   EXPECT_GE(single, std::size_t{4} * static_cast<std::size_t>(a_day));
   RecordProperty("days", static_cast<int>(single / static_cast<std::size_t>(a_day)));
 }
 
-// An hour of single records is one commit, and the older ones of these go, too.
-TEST_F(HistorySizeTest, HoursRemainWhereMinutesWentAndGoInTheirTurn) {
+// rollup/1h has one commit per hour, and its oldest commits are eventually trimmed too.
+TEST_F(HistorySizeTest, HourlyRollupReplacesMinutesAndIsTrimmedInTurn) {
   size = 1U << 20U;
   scenario.keep_versions = false;
   scenario.time_step_us = 10'000'000;
@@ -333,11 +338,11 @@ TEST_F(HistorySizeTest, HoursRemainWhereMinutesWentAndGoInTheirTurn) {
       most = std::max(most, bytes_of(repository));
       if (is_enough()) return;
     }
-    FAIL() << "it never happened";
+    FAIL() << "the condition was never met";
   };
   goes_on([&] { return minutes_begin() != 0; });
   expect_whole();
-  // What git shows of main begins with the first change.
+  // main still reaches back to the first change.
   EXPECT_EQ(git_ok(repository, "rev-list --max-parents=0 main"),
             git_ok(repository, "rev-list --max-parents=0 rollup/1h"));
   const std::string hour = git_ok(repository, "log -1 --format=%B rollup/1h");
@@ -353,8 +358,8 @@ TEST_F(HistorySizeTest, HoursRemainWhereMinutesWentAndGoInTheirTurn) {
   EXPECT_LE(most, size);
 }
 
-// It has minutes, but no hours, and does not know since when it has them.
-TEST_F(HistorySizeTest, ARepositoryWithMinutesAloneGetsItsHours) {
+// The repository has rollup/1m, but neither rollup/1h nor the start times of its pack groups.
+TEST_F(HistorySizeTest, CreatesMissingHourlyRollup) {
   go_on([&] { return epoch_files() > 3; });
   writer.reset();
   git_ok(repository, "update-ref -d refs/heads/rollup/1h");
@@ -370,13 +375,13 @@ TEST_F(HistorySizeTest, ARepositoryWithMinutesAloneGetsItsHours) {
 // The repository is three times larger than the new limit.
 TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommits) {
   constexpr std::uint64_t kLarge = 3 * kSize;
-  scenario.time_step_us = 50'000;  // minutes take little of the size then, as on a host
+  scenario.time_step_us = 50'000;  // Keeps the rollup small, as on a real host.
   size = 0;
   reopen();
   go_on([&] { return bytes_of(repository) > 3 * kLarge; });
   const std::size_t single = lines(git_ok(repository, "rev-list main")).size();
   size = kLarge;
-  // A death now and then: it begins anew, and nothing goes before the minutes are written.
+  // Truncation restarts after each crash, and nothing is deleted before the rollup is written.
   for (int deaths = 0; deaths < 3; ++deaths) {
     reopen();
     ASSERT_TRUE(writer->maintain());
@@ -400,8 +405,9 @@ TEST_F(HistorySizeTest, LoweringTheLimitTruncatesTheEpochAndKeepsItsNewestCommit
   EXPECT_LE(most, kLarge);
 }
 
-// Each writer began the same copy again, and the size was never held.
-TEST_F(HistorySizeTest, Bug_AnEpochWithADamagedCommitGoesWhole) {
+// Regression test. Every new writer restarted the same failing copy, so the size limit was never
+// enforced.
+TEST_F(HistorySizeTest, Bug_EpochWithDamagedCommitExpiresEntirely) {
   constexpr std::uint64_t kLarge = 3 * kSize;
   scenario.time_step_us = 50'000;
   size = 0;
@@ -426,7 +432,7 @@ TEST_F(HistorySizeTest, Bug_AnEpochWithADamagedCommitGoesWhole) {
   expect_whole();
 }
 
-TEST_F(HistorySizeTest, Bug_MinutesAreRenewedAlsoWhereAnOldOneIsDamaged) {
+TEST_F(HistorySizeTest, Bug_TrimsRollupDespiteDamagedOldCommit) {
   size = 1U << 20U;
   scenario.keep_versions = false;
   scenario.time_step_us = 10'000'000;
@@ -438,9 +444,10 @@ TEST_F(HistorySizeTest, Bug_MinutesAreRenewedAlsoWhereAnOldOneIsDamaged) {
       flush();
       if (is_enough()) return;
     }
-    FAIL() << "it never happened";
+    FAIL() << "the condition was never met";
   };
-  // The newer half is being written anew, and hours have what goes.
+  // Run until trimming has started: the newer half of rollup/1m is being rewritten, and rollup/1h
+  // covers the older half.
   goes_on([&] { return std::filesystem::exists(repository + "/refs/heads/rollup/1h"); });
   ASSERT_EQ(minutes_begin(), 0U);
   writer.reset();
@@ -451,8 +458,9 @@ TEST_F(HistorySizeTest, Bug_MinutesAreRenewedAlsoWhereAnOldOneIsDamaged) {
   expect_whole();
 }
 
-// History was not written any more, since hours tell of each minute.
-TEST_F(HistorySizeTest, Bug_HistoryGoesOnWhereAMinuteOfThisHourIsDamaged) {
+// Regression test. The hourly commit is built from each minute's commit, so one damaged commit
+// stopped the history from being written.
+TEST_F(HistorySizeTest, Bug_ContinuesDespiteDamagedRollupCommitInCurrentHour) {
   size = 1U << 20U;
   scenario.time_step_us = 10'000'000;
   reopen();
@@ -475,19 +483,19 @@ class HistorySizeDeathTest : public HistorySizeTest {
   }
 };
 
-TEST_F(HistorySizeDeathTest, ADeathAtAnyStepOfTheEndOfAnEpochLosesNothing) {
+TEST_F(HistorySizeDeathTest, CrashWhileEndingEpochLosesNothing) {
   go_on([&] { return epoch_files() > 0; });
   expect_whole_after_each_death();
 }
 
-TEST_F(HistorySizeDeathTest, ADeathAtAnyStepWhereTheOlderMinutesGoLosesNothing) {
+TEST_F(HistorySizeDeathTest, CrashWhileTrimmingRollupLosesNothing) {
   scenario.time_step_us = 60'000'000;
-  is_same = false;  // how much was written anew by then is another matter
+  is_same = false;  // The progress of rollup trimming differs after a crash.
   go_on([&] { return minutes_begin() != 0; });
   expect_whole_after_each_death();
 }
 
-TEST_F(HistorySizeDeathTest, ADeathAtAnyStepOfTheRemovalOfAnEpochLosesNothing) {
+TEST_F(HistorySizeDeathTest, CrashWhileExpiringEpochLosesNothing) {
   std::string first;
   go_on([&] {
     if (first.empty() && epoch_files() > 0) first = epochs().front();

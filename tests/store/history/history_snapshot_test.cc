@@ -1,4 +1,4 @@
-// Whole trees into the repository and back.
+// Tests writing snapshots of the full tree and loading the tree from the history.
 #include <random>
 
 #include "store/history/object_store.hh"
@@ -18,7 +18,7 @@ void snapshot(store::HistoryWriter& writer, const Scenario& scenario, Seq from, 
   ASSERT_TRUE(done) << done.error().message;
 }
 
-TEST_F(HistorySnapshotTest, TheTreeComesBackFromHistoryWithFreshGenerations) {
+TEST_F(HistorySnapshotTest, LoadsTreeWithFreshGenerations) {
   std::mt19937_64 random(11);
   for (int i = 0; i < 500; ++i) scenario.random_step(random);
   for (int i = 0; i < 600; ++i) scenario.write("/wide/" + std::to_string(i * 7 % 600), "v");
@@ -43,7 +43,7 @@ TEST_F(HistorySnapshotTest, TheTreeComesBackFromHistoryWithFreshGenerations) {
   });
 }
 
-TEST_F(HistorySnapshotTest, AnEmptyRepositoryOrADamagedOneCannotBeLoaded) {
+TEST_F(HistorySnapshotTest, LoadingEmptyRepositoryFails) {
   store::PermTable perms;
   store::TreeStats stats;
   const auto owner = perms.intern(std::array{protocol::PermEntry{}});
@@ -54,7 +54,7 @@ TEST_F(HistorySnapshotTest, AnEmptyRepositoryOrADamagedOneCannotBeLoaded) {
   EXPECT_EQ(seq.error().kind, store::reader::ReadError::Kind::kNotFound);
 }
 
-TEST_F(HistorySnapshotTest, AnOrphanRootBeginsARepositoryThatWasLost) {
+TEST_F(HistorySnapshotTest, SnapshotBecomesRootOfNewRepository) {
   std::mt19937_64 random(5);
   for (int i = 0; i < 300; ++i) scenario.random_step(random);
   for (int i = 0; i < 600; ++i) scenario.write("/wide/" + std::to_string(i), "v");
@@ -72,7 +72,7 @@ TEST_F(HistorySnapshotTest, AnOrphanRootBeginsARepositoryThatWasLost) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistorySnapshotTest, AGapIsOneCommitThatShowsWhatChangedAndNothingElse) {
+TEST_F(HistorySnapshotTest, GapIsOneCommitWithMinimalDiff) {
   std::mt19937_64 random(6);
   for (int i = 0; i < 300; ++i) scenario.random_step(random);
   scenario.write("/first/a", "1");
@@ -90,7 +90,7 @@ TEST_F(HistorySnapshotTest, AGapIsOneCommitThatShowsWhatChangedAndNothingElse) {
             "M\tfirst/.meta\nM\tfirst/a\nA\tfirst/c\n");
   EXPECT_EQ(log("-1 --format=%s main"), "gap: 2 changes missing (#" + std::to_string(from) + "..#" +
                                             std::to_string(to) + "): disk\\nfull\n");
-  // A child that was removed and made again during a gap goes to the end of the order.
+  // A child that was removed and recreated during a gap moves to the end of the creation order.
   const Seq again = scenario.last_seq() + 1;
   scenario.remove("/first/a");
   scenario.write("/first/a", "2");
@@ -102,7 +102,7 @@ TEST_F(HistorySnapshotTest, AGapIsOneCommitThatShowsWhatChangedAndNothingElse) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST(HistoryShadowTree, AValueThatLooksLikeACollisionIsStoredEscaped) {
+TEST(HistoryShadowTree, EscapesValueThatResemblesSha1Collision) {
   const support::TempDir scratch;
   ASSERT_EQ(shell("git init -q --bare '" + scratch.path() + "'").status, 0);
   auto objects = store::ObjectStore::open(scratch.path());
@@ -133,7 +133,7 @@ TEST(HistoryShadowTree, AValueThatLooksLikeACollisionIsStoredEscaped) {
   EXPECT_TRUE(store::for_each_entry(bytes, [](const auto&) {}));
 }
 
-TEST(HistoryShadowTree, ColdDirectoriesAreForgottenAndReadBack) {
+TEST(HistoryShadowTree, EvictsAndReloadsColdDirectories) {
   const support::TempDir scratch;
   auto env = store::make_posix_env();
   store::HistoryOptions options{.repository = scratch.path() + "/h.git",

@@ -32,7 +32,7 @@ TEST_F(HistoryWriterTest, OneWriteIsOneCommitWithValueAndNewline) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryWriterTest, RandomRecordsGiveTheTreesOfTheModel) {
+TEST_F(HistoryWriterTest, TreesMatchModelForRandomRecords) {
   std::mt19937_64 random(42);
   std::map<Seq, TreeImage> expected;
   for (int i = 0; i < 400; ++i) {
@@ -59,7 +59,7 @@ TEST_F(HistoryWriterTest, RandomRecordsGiveTheTreesOfTheModel) {
   EXPECT_EQ(seen, expected.size());
 }
 
-TEST_F(HistoryWriterTest, SubjectsSayWhoDidWhat) {
+TEST_F(HistoryWriterTest, SubjectsNameActorAndAction) {
   scenario.write("/local/domain/5/device/vif/0/state", "3", 5);
   scenario.write("/local/domain/5/device/vif/0/state", "4", 5);
   scenario.write("/tool/x", "two words", 5);
@@ -77,7 +77,7 @@ TEST_F(HistoryWriterTest, SubjectsSayWhoDidWhat) {
             "dom5 <dom5@testhost>|dom5: write /tool/x \"two words\"→\"\\x1b[31m\\n\"\n");
 }
 
-TEST_F(HistoryWriterTest, TrailersTellEverythingAboutTheRecord) {
+TEST_F(HistoryWriterTest, TrailersDescribeRecord) {
   OwnedRecord& record = scenario.write("/a/b", "1");
   record.commit.origin.pid = 4711;
   record.commit.origin.uid = 3;
@@ -92,7 +92,7 @@ TEST_F(HistoryWriterTest, TrailersTellEverythingAboutTheRecord) {
             "Request: create+ /a \"\"\nRequest: create /a/b 1\nBoot: boot-0\n\n");
 }
 
-TEST_F(HistoryWriterTest, ALeafThatBecomesADirectoryIsNamed) {
+TEST_F(HistoryWriterTest, RecordsLeafBecomingDirectory) {
   scenario.write("/a", "kept");
   scenario.write("/a/b", "1");
   flush();
@@ -114,9 +114,9 @@ TEST_F(HistoryWriterTest, LongMessagesAreBounded) {
   EXPECT_NE(message.find("Request: … and 236 more\n"), std::string::npos);
 }
 
-TEST_F(HistoryWriterTest, AMergeHasTheBranchAsSecondParent) {
-  scenario.write("/a", "1");      // 1
-  scenario.write("/other", "1");  // 2
+TEST_F(HistoryWriterTest, MergeHasBranchAsSecondParent) {
+  scenario.write("/a", "1");      // Sequence number 1.
+  scenario.write("/other", "1");  // Sequence number 2.
   scenario.commit({{store::ChangeKind::kWrite, "/a", "2", {}, false}}, CommitKind::kMerge, 3, 1);
   flush();
   const std::string one = log("-1 --format=%H --grep='^Seq: 1$' main");
@@ -129,7 +129,7 @@ TEST_F(HistoryWriterTest, AMergeHasTheBranchAsSecondParent) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistoryWriterTest, AConflictIsARefThatNamesWhatStoodInItsWay) {
+TEST_F(HistoryWriterTest, ConflictRefNamesConflictingChange) {
   scenario.write("/a", "1");
   scenario.write("/a", "2", 4);
   scenario.conflict({{store::ChangeKind::kWrite, "/a", "9", {}, false}}, 3, 1, "/a", 2);
@@ -144,7 +144,7 @@ TEST_F(HistoryWriterTest, AConflictIsARefThatNamesWhatStoodInItsWay) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistoryWriterTest, ConflictsAreARingAndOtherRefsStay) {
+TEST_F(HistoryWriterTest, LimitsConflictRefsAndPreservesOtherRefs) {
   scenario.keep_versions = false;
   scenario.write("/a", "1");
   flush();
@@ -171,7 +171,7 @@ TEST_F(HistoryWriterTest, ConflictsAreARingAndOtherRefsStay) {
   EXPECT_EQ(git_ok(repository, "show main:a"), "2\n");
 }
 
-TEST_F(HistoryWriterTest, ADirectoryOf513ChildrenGetsBucketsInACommitOfItsOwn) {
+TEST_F(HistoryWriterTest, SplitsDirectoryWith513ChildrenInSeparateCommit) {
   scenario.keep_versions = false;
   for (int i = 0; i < 400; ++i) scenario.write("/big/" + std::to_string(i), "v");
   for (int i = 0; i < 112; ++i) scenario.write("/big/key" + std::to_string(i) + "/x", "v");
@@ -185,7 +185,7 @@ TEST_F(HistoryWriterTest, ADirectoryOf513ChildrenGetsBucketsInACommitOfItsOwn) {
   EXPECT_EQ(git_ok(repository, "show main:big/~3xx/399"), "v\n");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   EXPECT_EQ(image_of_commit(repository, "main^"), image_of(scenario.tree()));
-  // Sticky, also when it is empty and after a restart.
+  // The directory keeps its buckets even after it has been emptied and the writer restarted.
   for (int i = 0; i < 400; ++i) scenario.remove("/big/" + std::to_string(i));
   for (int i = 0; i < 112; ++i) scenario.remove("/big/key" + std::to_string(i));
   scenario.remove("/big/last");
@@ -199,7 +199,7 @@ TEST_F(HistoryWriterTest, ADirectoryOf513ChildrenGetsBucketsInACommitOfItsOwn) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistoryWriterTest, Bug_ADirectoryThatHad513ChildrenWithinARecordGetsItsBucketsLater) {
+TEST_F(HistoryWriterTest, Bug_SplitsDirectoryLaterAfterTransient513Children) {
   for (int i = 0; i < 512; ++i) scenario.write("/tool/n" + std::to_string(i), "");
   auto changes = scenario.write_changes(scenario.tree(), "/tool/more", "");
   changes.push_back({store::ChangeKind::kRemove, "/tool/n0", "", {}, false});
@@ -212,7 +212,7 @@ TEST_F(HistoryWriterTest, Bug_ADirectoryThatHad513ChildrenWithinARecordGetsItsBu
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryWriterTest, AHundredThousandChildrenAreUnremarkable) {
+TEST_F(HistoryWriterTest, HandlesHundredThousandChildren) {
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
   constexpr int kThousands = 15;
 #else
@@ -232,7 +232,7 @@ TEST_F(HistoryWriterTest, AHundredThousandChildrenAreUnremarkable) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryWriterTest, APathOfAThousandComponentsIsUnremarkable) {
+TEST_F(HistoryWriterTest, HandlesPathWithThousandComponents) {
   std::string path;
   for (int i = 0; i < 1000; ++i) path += "/d";
   scenario.write(path, "deep");
@@ -261,7 +261,7 @@ TEST_F(HistoryWriterTest, CommitterTimeNeverGoesBackwards) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistoryWriterTest, ARecordThatDoesNotFitIsRefusedAndLeavesNoTrace) {
+TEST_F(HistoryWriterTest, RejectsInconsistentRecordWithoutSideEffects) {
   scenario.write("/a", "1");
   flush();
   OwnedRecord bad = scenario.records().front();
@@ -277,7 +277,7 @@ TEST_F(HistoryWriterTest, ARecordThatDoesNotFitIsRefusedAndLeavesNoTrace) {
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-TEST_F(HistoryWriterTest, RecordsItHasAreIgnored) {
+TEST_F(HistoryWriterTest, IgnoresDuplicateRecords) {
   for (int i = 0; i < 5; ++i) scenario.write("/a", std::to_string(i));
   flush();
   const std::string head = git_ok(repository, "rev-parse main");
@@ -287,7 +287,7 @@ TEST_F(HistoryWriterTest, RecordsItHasAreIgnored) {
   EXPECT_EQ(git_ok(repository, "rev-parse main"), head);
 }
 
-TEST_F(HistoryWriterTest, DurableSeqCountsRecordsWithoutACommitAlsoAfterARestart) {
+TEST_F(HistoryWriterTest, DurableSeqIncludesRecordsWithoutCommitAfterRestart) {
   scenario.write("/a", "1");
   scenario.start("boot-9");
   scenario.conflict({}, 3, 1, "/a", 1);
@@ -302,8 +302,8 @@ TEST_F(HistoryWriterTest, DurableSeqCountsRecordsWithoutACommitAlsoAfterARestart
   EXPECT_EQ(writer->durable_seq(), 4U);
 }
 
-// Both files change in one step on a journaling file system only.
-TEST_F(HistoryWriterTest, Bug_APowerCutThatKeepsTheNoteWithoutTheNewHeadForgetsNothing) {
+// Only a journalling file system updates the last-seq file and the ref atomically.
+TEST_F(HistoryWriterTest, Bug_RecoversIfPowerCutKeepsLastSeqButLosesHead) {
   const std::string main = repository + "/refs/heads/main", before = scratch.path() + "/before";
   scenario.write("/a", "1");
   scenario.start("boot-9");
@@ -322,7 +322,7 @@ TEST_F(HistoryWriterTest, Bug_APowerCutThatKeepsTheNoteWithoutTheNewHeadForgetsN
   EXPECT_EQ(log("-1 --format='%(trailers:key=Boot,valueonly)' main"), "boot-9\n\n");
 }
 
-TEST_F(HistoryWriterTest, StateRecordsAreNoCommitsAndDurableSeqPassesOverThem) {
+TEST_F(HistoryWriterTest, StateRecordsAdvanceDurableSeqWithoutCommits) {
   scenario.write("/a", "1");
   flush();
   const std::string head = git_ok(repository, "rev-parse main");
@@ -369,7 +369,7 @@ TEST_F(HistoryWriterTest, SameRecordsGiveTheSameCommitIds) {
       if (random() % 10 == 0) publish();
       if (variant > 0 && random() % 15 == 0) {
         if (variant == 1) publish();
-        reopen();  // variant 2 loses what was not published and gets it again
+        reopen();  // Variant 2 loses the unpublished records, which are then replayed.
         for (const OwnedRecord& old : scenario.records()) {
           if (&old == &record) break;
           add(old);
@@ -385,8 +385,8 @@ TEST_F(HistoryWriterTest, SameRecordsGiveTheSameCommitIds) {
   }
 }
 
-// Of a shared store, whose records and newest commits a host had when the one before it died.
-TEST_F(HistoryWriterTest, AnotherHostMakesTheSameCommitsOfRecordsThatAreNotItsOwn) {
+// Failover in an HA store: the new leader has the failed leader's records and latest commits.
+TEST_F(HistoryWriterTest, OtherHostProducesSameCommitsFromReplicatedRecords) {
   scenario.write("/a", "1");
   flush();
   const support::TempDir other("/dev/shm");
@@ -411,7 +411,7 @@ TEST_F(HistoryWriterTest, AnotherHostMakesTheSameCommitsOfRecordsThatAreNotItsOw
   writer.reset();
 }
 
-TEST_F(HistoryWriterTest, StockGitReadsLogsBlamesAndClones) {
+TEST_F(HistoryWriterTest, StockGitCanLogBlameAndClone) {
   std::mt19937_64 random(3);
   for (int i = 0; i < 200; ++i) scenario.random_step(random);
   scenario.write("/tool/" + std::string(300, 'x'), std::string("nul\0esc\x1b\nutf8 \xc3\xbc", 15));

@@ -11,7 +11,8 @@ namespace {
 
 using store::join_writes;
 
-/// Writes of 1→2, 2→3 and so on, by Seqs from `first` on.
+/// Returns the message lines for a run of writes 1→2, 2→3, ..., with sequence numbers starting at
+/// `first`.
 std::string row(Seq first, int writes, const std::string& who, int value = 1,
                 const std::string& path = "/a") {
   std::string lines;
@@ -24,19 +25,19 @@ std::string row(Seq first, int writes, const std::string& who, int value = 1,
 }
 const std::string kGuest = "domain=5 incarnation=3 connection=17";
 
-TEST(JoinedWrites, ALongRowIsOneWriteOfTheLastRecord) {
+TEST(JoinedWrites, CoalescesLongRunIntoLastRecord) {
   const std::string other = "Record: 11 time=11 " + kGuest + "\nRequest: write /b x→y\n";
   EXPECT_EQ(join_writes(row(1, 10, kGuest) + other + row(12, 2, kGuest, 11)),
             other + "Record: 13 time=13.5 " + kGuest + "\nRequest: write /a 1→13 ×12\n");
 }
 
-// A device that connects and goes: `vxs why` needs each step.
-TEST(JoinedWrites, AShortRowIsToldWriteByWrite) {
+// `vxs why` needs every state change of a device that connects and disconnects.
+TEST(JoinedWrites, KeepsShortRun) {
   const std::string lines = row(1, 8, kGuest);
   EXPECT_EQ(join_writes(lines), lines);
 }
 
-TEST(JoinedWrites, WhatItMadeIsJoinedOn) {
+TEST(JoinedWrites, CoalescesItsOwnOutput) {
   EXPECT_EQ(join_writes("Record: 13 time=4 domain=5 connection=17\n"
                         "Request: write /a 1→9 ×11\n"
                         "Record: 99 time=8 domain=5 connection=17\n"
@@ -45,7 +46,7 @@ TEST(JoinedWrites, WhatItMadeIsJoinedOn) {
             "Request: write /a 1→\"two ×5\" ×51\n");
 }
 
-TEST(JoinedWrites, OnlyWhatOneClientOrGuestWroteIsJoined) {
+TEST(JoinedWrites, CoalescesOnlyWritesFromSameOrigin) {
   const std::string later = "domain=5 incarnation=4 connection=18";
   const std::string xl = "domain=0 connection=19 pid=9 uid=0 command=xl";
   EXPECT_EQ(join_writes(row(1, 9, kGuest) + row(10, 9, later) + row(19, 9, xl)),
@@ -54,8 +55,8 @@ TEST(JoinedWrites, OnlyWhatOneClientOrGuestWroteIsJoined) {
                 "Record: 27 time=27.5 " + xl + "\nRequest: write /a 1→10 ×9\n");
 }
 
-// Each call is a process, and says who made it.
-TEST(JoinedWrites, TwoScriptsThatCallOneToolAreTwo) {
+// Each invocation of the tool is a new process. Started-By identifies the calling script.
+TEST(JoinedWrites, DistinguishesScriptsCallingSameTool) {
   const auto call = [](int pid, const std::string& script) {
     return "domain=0 connection=" + std::to_string(pid) + " pid=" + std::to_string(pid) +
            " uid=0 command=xenstore-write\nStarted-By: pid=7 command=" + script;
@@ -68,7 +69,7 @@ TEST(JoinedWrites, TwoScriptsThatCallOneToolAreTwo) {
                                     row(10, 1, call(10, "other"), 10));
 }
 
-TEST(JoinedWrites, ANodeThatWentEndsTheRow) {
+TEST(JoinedWrites, RemovalEndsRun) {
   const std::string lines = row(1, 5, kGuest) + "Record: 6 time=6 " + kGuest +
                             "\nRequest: rm /a\nRequest: create /a 7\n" + row(7, 5, kGuest, 7);
   EXPECT_EQ(join_writes(lines), lines);
@@ -77,7 +78,7 @@ TEST(JoinedWrites, ANodeThatWentEndsTheRow) {
   EXPECT_EQ(join_writes(above), above);
 }
 
-TEST(JoinedWrites, OfATransactionWhatWasWrittenLaterMoves) {
+TEST(JoinedWrites, MovesOnlyOverwrittenRequestOutOfTransaction) {
   EXPECT_EQ(join_writes("Record: 1 time=1 domain=5 transaction=3 base=0 connection=17\n"
                         "Started-By: pid=1 command=init\n"
                         "Request: write /a 0→1\n"
@@ -95,7 +96,7 @@ TEST(JoinedWrites, OfATransactionWhatWasWrittenLaterMoves) {
             "Domain-Event: shutdown crash\n");
 }
 
-TEST(JoinedWrites, ValuesThatWereLeftOutAreCounted) {
+TEST(JoinedWrites, CountsOmittedValues) {
   EXPECT_EQ(join_writes("Record: 1 time=1 domain=5 since=0 connection=17\n"
                         "Request: write /a <omitted> 2000 bytes 1a2b3c4d5e6f ×118\n"
                         "Request: … and 12 more\n"
@@ -107,8 +108,8 @@ TEST(JoinedWrites, ValuesThatWereLeftOutAreCounted) {
             "Request: write /a <omitted> 20 bytes 0a2b3c4d5e6f ×119\n");
 }
 
-// Of a damaged commit, or of another version.
-TEST(JoinedWrites, StrangeLinesDoNoHarm) {
+// Such lines can come from a damaged commit or from another version.
+TEST(JoinedWrites, ToleratesMalformedLines) {
   EXPECT_EQ(join_writes(""), "");
   EXPECT_EQ(join_writes("Request: write /a 1→2\n"), "");
   const std::string odd = "Record: \nRequest: \nRequest: write\nRequest: write /a ×\n";

@@ -5,7 +5,7 @@
 namespace vxs::store {
 namespace {
 
-TEST(MetaTextTest, ReadsALineOfTheFormat) {
+TEST(MetaTextTest, ParsesLine) {
   const auto line = meta_line_at("state 118.5 n5#1,r0,b7#stale\n", 0);
   ASSERT_TRUE(line);
   EXPECT_EQ(line->name, "state");
@@ -19,7 +19,7 @@ TEST(MetaTextTest, ReadsALineOfTheFormat) {
   EXPECT_EQ(format_permissions(*perms), line->permissions);
 }
 
-TEST(MetaTextTest, ReadsAttributesAndIgnoresUnknownOnes) {
+TEST(MetaTextTest, ParsesAttributesAndIgnoresUnknownOnes) {
   const auto line = meta_line_at(". 1.0 n0 future=7 fan layout=2 name=fan\n", 0);
   ASSERT_TRUE(line);
   EXPECT_TRUE(line->fanned);
@@ -27,7 +27,7 @@ TEST(MetaTextTest, ReadsAttributesAndIgnoresUnknownOnes) {
   EXPECT_FALSE(meta_line_at("a 1.0 n0 name=fan\n", 0)->fanned);
 }
 
-TEST(MetaTextTest, RefusesWhatBreaksTheFormat) {
+TEST(MetaTextTest, RejectsMalformedInput) {
   for (const char* bad :
        {"", "\n", "a\n", "a 1.0\n", "a 1 n0\n", "a x.0 n0\n", "a 1.0 n0", " 1.0 n0\n"}) {
     EXPECT_FALSE(meta_line_at(bad, 0)) << bad;
@@ -37,7 +37,7 @@ TEST(MetaTextTest, RefusesWhatBreaksTheFormat) {
   }
 }
 
-TEST(MetaTextTest, FindsTheLineOfANameAndNotOfItsPrefix) {
+TEST(MetaTextTest, FindsLineByExactName) {
   const std::string_view file = ". 1.0 n0\nstate2 1.1 n0\nstate 1.2 n5\n";
   ASSERT_TRUE(find_meta_line(file, "state"));
   EXPECT_EQ(find_meta_line(file, "state")->permissions, "n5");

@@ -1,4 +1,5 @@
-// Packs that are joined, superseded, read, damaged or missing, below the writer.
+// Tests pack compaction directly, including superseded, damaged and missing packs and concurrent
+// readers.
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -20,7 +21,7 @@
 namespace vxs::history_test {
 namespace {
 
-// A git that reads the repository until it is told to end.
+// A git process that keeps the repository open until this object is destroyed.
 class LongReader {
  public:
   explicit LongReader(const std::string& repository)
@@ -35,9 +36,9 @@ class LongReader {
   FILE* pipe_;
 };
 
-// Where packs were joined all the time, some went all the time, five minutes later: no fsck that
-// took longer than the pause between could succeed.
-TEST_F(HistoryMaintainTest, Bug_SupersededPacksStayWhileGitReadsButNotForEver) {
+// Regression test. Continuous compaction caused continuous deletion of packs five minutes later, so
+// any fsck that took longer than the interval between two deletions failed.
+TEST_F(HistoryMaintainTest, Bug_KeepsSupersededPacksForReadersUntilTimeout) {
   using std::chrono::seconds;
   for (const bool reader_ends : {true, false}) {
     make_packs(8, 200);
@@ -59,18 +60,18 @@ TEST_F(HistoryMaintainTest, Bug_SupersededPacksStayWhileGitReadsButNotForEver) {
   }
 }
 
-// Each byte is copied once for each tier, and a flood fills all of them within the grace.
-TEST_F(HistoryMaintainTest, SupersededPacksNeverTakeMuch) {
+// Each byte is copied once per tier, and a flood passes through all tiers within the grace period.
+TEST_F(HistoryMaintainTest, LimitsSizeOfSupersededPacks) {
   make_packs(14, 512U << 10U, 8);
   OpenPacks packs(*env, repository);
   while (*packs.keeper.step()) continue;
   EXPECT_EQ(packs.keeper.pack_count(), 1U);
-  EXPECT_EQ(packs_on_disk(repository), 1U + 11U) << "of 14";
+  EXPECT_EQ(packs_on_disk(repository), 1U + 11U) << "11 of the 14 superseded packs should remain";
   EXPECT_EQ(fsck_complaints(repository), "");
 }
 
-// Each time that they are copied costs the disk as much as they take.
-TEST_F(HistoryMaintainTest, Bug_PacksOfAnEpochThatEndedAreCopiedOnce) {
+// Every copy writes the full size of the packs to disk again.
+TEST_F(HistoryMaintainTest, Bug_CopiesPacksOfEndedEpochOnce) {
   make_packs(30, 200);
   OpenPacks packs(*env, repository);
   ASSERT_TRUE(packs.keeper.end_stretch(store::epoch_stretch(30)));
@@ -79,8 +80,8 @@ TEST_F(HistoryMaintainTest, Bug_PacksOfAnEpochThatEndedAreCopiedOnce) {
   EXPECT_EQ(packs_on_disk(repository), 30U + 1U);
 }
 
-// Packs of this size come every ten seconds on a host with five changes a second.
-TEST_F(HistoryMaintainTest, Bug_PacksThatWereJoinedAreNotJoinedWithTheNextOfTheirParts) {
+// A host with five changes per second produces a pack of this size every ten seconds.
+TEST_F(HistoryMaintainTest, Bug_DoesNotMergeCompactedPackWithLowerTier) {
   make_packs(2 * 24, 45'000);
   OpenPacks packs(*env, repository);
   while (*packs.keeper.step()) continue;
@@ -88,15 +89,16 @@ TEST_F(HistoryMaintainTest, Bug_PacksThatWereJoinedAreNotJoinedWithTheNextOfThei
   EXPECT_EQ(packs_on_disk(repository), 2U * 24U + 2U);
 }
 
-// The hour began anew whenever the repository was opened: every two seconds where its disk is full.
-TEST_F(HistoryMaintainTest, Bug_AReaderIsWaitedForAsLongHoweverOftenTheWriterIsOpened) {
+// Regression test. The one-hour wait for readers restarted whenever the repository was opened,
+// which happens every two seconds if the disk is full.
+TEST_F(HistoryMaintainTest, Bug_ReaderTimeoutSurvivesReopen) {
   make_packs(8, 200);
   writer.reset();
   OpenPacks packs(*env, repository);
   while (*packs.keeper.step()) continue;
   const auto listed = packs.files.read_own("obsolete");
   ASSERT_TRUE(listed && !listed->empty());
-  // As if all that had been two hours ago.
+  // Move the deadlines two hours into the past.
   std::istringstream lines(*listed);
   std::string older;
   std::int64_t deadline = 0;
@@ -110,8 +112,8 @@ TEST_F(HistoryMaintainTest, Bug_AReaderIsWaitedForAsLongHoweverOftenTheWriterIsO
   EXPECT_EQ(packs_on_disk(repository), packs.keeper.pack_count());
 }
 
-// A file of /proc may be there when it is opened, and its process gone when it is read.
-TEST_F(HistoryMaintainTest, Bug_ProcessesMayEndWhileReadersAreLookedFor) {
+// A process can exit after its /proc file has been opened and before it is read.
+TEST_F(HistoryMaintainTest, Bug_ReaderScanToleratesExitingProcesses) {
   std::atomic<bool> done = false;
   std::thread others([&] {
     while (!done) {
@@ -128,9 +130,9 @@ TEST_F(HistoryMaintainTest, Bug_ProcessesMayEndWhileReadersAreLookedFor) {
   others.join();
 }
 
-// Joining needs room for old and new packs. It is not begun where that is missing, since it would
-// take all there is and fail, again and again.
-TEST_F(HistoryMaintainTest, PacksThatDoNotFitTheDiskTwiceAreNotJoined) {
+// Compaction needs space for both the old and the new packs. Without enough free space it must not
+// start, because it would repeatedly fill the disk and fail.
+TEST_F(HistoryMaintainTest, SkipsCompactionWithoutEnoughFreeSpace) {
   make_packs(8, 200);
   writer.reset();
   FailingEnv disk(*env);
@@ -145,7 +147,7 @@ TEST_F(HistoryMaintainTest, PacksThatDoNotFitTheDiskTwiceAreNotJoined) {
   EXPECT_LT(packs.keeper.pack_count(), before);
 }
 
-TEST_F(HistoryMaintainTest, LinesThatGrowTogetherHaveNoMorePacksThanOne) {
+TEST_F(HistoryMaintainTest, PackLimitAppliesAcrossPackGroups) {
   std::vector<std::string> known;
   for (const char* line : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
     reopen();
@@ -157,11 +159,11 @@ TEST_F(HistoryMaintainTest, LinesThatGrowTogetherHaveNoMorePacksThanOne) {
       known.push_back(name);
     }
   }
-  // Nowhere are there eight of one line and of about the same size.
+  // No pack group contains eight packs of similar size.
   EXPECT_LE(OpenPacks(*env, repository).keeper.pack_count(), 49U);
 }
 
-TEST_F(HistoryMaintainTest, ADamagedPackIsReportedOnceAndLeftAlone) {
+TEST_F(HistoryMaintainTest, DamagedPackIsReportedOnceAndSkipped) {
   for (int i = 0; i < 8; ++i) {
     scenario.write("/a", std::string(200, static_cast<char>('a' + i)));
     flush();
@@ -187,9 +189,9 @@ TEST_F(HistoryMaintainTest, ADamagedPackIsReportedOnceAndLeftAlone) {
   EXPECT_EQ(packs_on_disk(repository), 8U);
 }
 
-TEST_F(HistoryMaintainTest, JoiningPacksWithTheSameObjectsKeepsChainsShort) {
-  // The same directory is written first in full in each pack; joined, later chains hang on the
-  // first one's.
+TEST_F(HistoryMaintainTest, CompactionKeepsDeltaChainsShort) {
+  // Each pack starts with a full copy of the same directory. After compaction, the delta chains of
+  // later packs extend the chain of the first pack.
   for (int pack = 0; pack < 8; ++pack) {
     for (int i = 0; i < 40; ++i) {
       scenario.write("/dir/key" + std::to_string(i % 20), std::to_string(pack * 100 + i));
@@ -205,8 +207,9 @@ TEST_F(HistoryMaintainTest, JoiningPacksWithTheSameObjectsKeepsChainsShort) {
   EXPECT_LE(std::stoul(verify.substr(15)), store::PackMerge::kMaxMergedDepth);
 }
 
-// A writer that is opened every two seconds gave the packs the whole grace again each time.
-TEST_F(HistoryMaintainTest, Bug_TheGraceOfSupersededPacksGoesOnWhenTheWriterIsOpenedAgain) {
+// Regression test. Reopening the writer, which can happen every two seconds, restarted the grace
+// period.
+TEST_F(HistoryMaintainTest, Bug_GracePeriodSurvivesReopen) {
   make_packs(8, 200);
   store::RepositoryFiles files(*env, repository, false);
   auto objects = store::ObjectStore::open(repository);
@@ -220,7 +223,7 @@ TEST_F(HistoryMaintainTest, Bug_TheGraceOfSupersededPacksGoesOnWhenTheWriterIsOp
   reopen();
   EXPECT_EQ(packs_on_disk(repository), 9U);
   writer.reset();
-  // Five minutes later, as the list has it.
+  // Move the deadlines back to simulate five minutes passing.
   const auto listed = files.read_own("obsolete");
   ASSERT_TRUE(listed);
   std::istringstream lines(*listed);
@@ -229,14 +232,14 @@ TEST_F(HistoryMaintainTest, Bug_TheGraceOfSupersededPacksGoesOnWhenTheWriterIsOp
   std::int64_t deadline = 0;
   while (lines >> name >> deadline) sooner += name + ' ' + std::to_string(deadline - 300) + '\n';
   ASSERT_TRUE(files.write_own("obsolete", sooner));
-  reopen();  // nobody calls maintain() on a disk that is full
+  reopen();  // maintain() is not called while the disk is full.
   EXPECT_EQ(packs_on_disk(repository), 1U);
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
   EXPECT_EQ(complaints(repository), "");
 }
 
-// To remove them something was written first, for which there was no room.
-TEST_F(HistoryMaintainTest, Bug_SupersededPacksGoAlsoWhereNothingCanBeWritten) {
+// Regression test. Removal started by writing a file, which failed on a full disk.
+TEST_F(HistoryMaintainTest, Bug_RemovesSupersededPacksOnFullDisk) {
   make_packs(8, 200);
   FailingEnv failing(*env);
   store::RepositoryFiles files(failing, repository, false);
@@ -251,14 +254,14 @@ TEST_F(HistoryMaintainTest, Bug_SupersededPacksGoAlsoWhereNothingCanBeWritten) {
   ASSERT_TRUE(keeper.open());
   const auto later = store::PackKeeper::Clock::now() + store::PackKeeper::kGrace;
   failing.be_full(true);
-  EXPECT_FALSE(keeper.remove_due(later)) << "the list cannot be written";
+  EXPECT_FALSE(keeper.remove_due(later)) << "writing the list of obsolete packs should fail";
   EXPECT_EQ(packs_on_disk(repository), 1U);
   EXPECT_EQ(complaints(repository), "");
   EXPECT_EQ(image_of_commit(repository, "main"), image_of(scenario.tree()));
 }
 
-// Git cannot find what it names any more.
-TEST_F(HistoryMaintainTest, Bug_AMultiPackIndexOfTheOperatorsGitNamesNoPackThatWent) {
+// A multi-pack index that lists a deleted pack makes git fail to find objects.
+TEST_F(HistoryMaintainTest, Bug_RemovesStaleMultiPackIndex) {
   make_packs(8, 200);
   OpenPacks packs(*env, repository);
   while (*packs.keeper.step()) continue;
@@ -269,8 +272,9 @@ TEST_F(HistoryMaintainTest, Bug_AMultiPackIndexOfTheOperatorsGitNamesNoPackThatW
   EXPECT_EQ(fsck_complaints(repository), "");
 }
 
-// The daemon died after the joined pack became visible and before it could note which it replaces.
-TEST_F(HistoryMaintainTest, Bug_APackThatIsJoinedTwiceIsNamedOnce) {
+// Simulates a crash after the compacted pack became visible, but before the superseded packs were
+// recorded.
+TEST_F(HistoryMaintainTest, Bug_RepeatedCompactionDoesNotDuplicatePack) {
   make_packs(8, 20'000);
   store::RepositoryFiles files(*env, repository, false);
   auto objects = store::ObjectStore::open(repository);
@@ -284,15 +288,15 @@ TEST_F(HistoryMaintainTest, Bug_APackThatIsJoinedTwiceIsNamedOnce) {
   const std::string obsolete = *files.read_own("obsolete");
   ASSERT_TRUE(files.write_own("obsolete", ""));
   {
-    // Joined again, in the order they have then, they may be another pack: too large to be joined
-    // with the first, both stayed.
+    // Compacting the same packs again in a different order could produce a different pack. If that
+    // was too large to be merged with the first, both would remain.
     const std::vector<std::string> names = pack_names();
     const auto joined = std::ranges::find_if(
         names, [&](const std::string& name) { return obsolete.find(name) == std::string::npos; });
     ASSERT_TRUE(files.write_own("repack-state", *joined + '\n' + obsolete));
     store::PackKeeper keeper(files, *objects);
     ASSERT_TRUE(keeper.open());
-    EXPECT_EQ(keeper.pack_count(), 1U) << "it is known what was joined";
+    EXPECT_EQ(keeper.pack_count(), 1U) << "repack-state identifies the superseded packs";
   }
   ASSERT_TRUE(files.write_own("repack-state", "pack-that-never-came\n" + obsolete));
   store::PackKeeper keeper(files, *objects);
@@ -300,11 +304,11 @@ TEST_F(HistoryMaintainTest, Bug_APackThatIsJoinedTwiceIsNamedOnce) {
   EXPECT_EQ(keeper.pack_count(), 9U);
   while (*keeper.step()) continue;
   EXPECT_EQ(keeper.pack_count(), 1U);
-  EXPECT_EQ(packs_on_disk(repository), 9U) << "it is the same pack";
+  EXPECT_EQ(packs_on_disk(repository), 9U) << "compaction should reproduce the same pack";
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(HistoryMaintainTest, Bug_APackWhoseFilesAreMissingIsReportedOnceAndLeftAlone) {
+TEST_F(HistoryMaintainTest, Bug_PackWithMissingFileIsReportedOnceAndSkipped) {
   make_packs(8, 200);
   const auto names = pack_names();
   store::RepositoryFiles files(*env, repository, false);
@@ -327,8 +331,8 @@ TEST_F(HistoryMaintainTest, Bug_APackWhoseFilesAreMissingIsReportedOnceAndLeftAl
   }
 }
 
-// An object that is no delta was appended in memory though nothing could be written any more.
-TEST_F(HistoryMaintainTest, Bug_AMergeThatCannotWriteFailsAtOnce) {
+// Regression test. Non-delta objects were still appended in memory after writing had failed.
+TEST_F(HistoryMaintainTest, Bug_MergeFailsImmediatelyOnWriteError) {
   make_packs(1, 20'000);
   FailingEnv failing(*env);
   store::RepositoryFiles files(failing, repository, false);
@@ -342,9 +346,9 @@ TEST_F(HistoryMaintainTest, Bug_AMergeThatCannotWriteFailsAtOnce) {
   store::PackMerge merge(*objects, files.spool("merge", 1000));
   ASSERT_TRUE(merge.begin(name, *std::move(pack), *index));
   std::uint64_t left = 100'000;
-  const auto done = merge.copy(left);
-  ASSERT_FALSE(done);
-  EXPECT_EQ(done.error().kind, store::HistoryError::Kind::kIo);
+  const auto result = merge.copy(left);
+  ASSERT_FALSE(result);
+  EXPECT_EQ(result.error().kind, store::HistoryError::Kind::kIo);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// A repository with packs to join, and its keeper without the writer.
+// Fixture and helpers for pack compaction tests.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,8 @@ namespace vxs::history_test {
 
 class HistoryMaintainTest : public HistoryFixture {
  protected:
-  // So many packs with an incompressible value of so many bytes each.
+  // Creates `count` packs, each with `values` incompressible values of `bytes` bytes, and closes
+  // the writer.
   void make_packs(int count, std::size_t bytes, int values = 1) {
     std::mt19937_64 random(9);
     for (int i = 0; i < count; ++i) {
@@ -48,6 +49,7 @@ inline std::size_t packs_on_disk(const std::string& repository) {
   return count;
 }
 
+/// A pack compactor and its dependencies, opened without a history writer.
 struct OpenPacks {
   OpenPacks(store::Env& env, const std::string& repository)
       : files(env, repository, false), objects(store::ObjectStore::open(repository).value()) {

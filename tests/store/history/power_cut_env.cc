@@ -11,7 +11,8 @@
 
 namespace {
 
-// The directories that the process synced: make_directories() of the real Env says nothing of it.
+// Directories that this process has synced. They are recorded by overriding fsync(), because
+// make_directories() in the real Env does not report them.
 std::set<std::string>& synced_directories() {
   static std::set<std::string> names;
   return names;
@@ -35,7 +36,8 @@ using store::IoResult;
 
 std::string parent_of(const std::string& path) { return path.substr(0, path.rfind('/')); }
 
-// Both files of one name. The disk's comes first: what fails there has no effect.
+// A file on the simulated disk and its real counterpart. The simulated disk is modified first, so
+// that a failed operation leaves the real file unchanged.
 class TwoFiles final : public EnvFile {
  public:
   TwoFiles(std::unique_ptr<EnvFile> disk, std::unique_ptr<EnvFile> real)
@@ -75,7 +77,7 @@ void PowerCutEnv::cut_power_at(std::uint64_t nth) {
 
 bool PowerCutEnv::is_lost(const std::string& directory, bool all_lost) {
   const auto found = directories_.find(directory);
-  if (found == directories_.end()) return false;  // root_, or above it
+  if (found == directories_.end()) return false;  // root_ or one of its ancestors.
   if (!found->second) found->second = !all_lost && random_() % 2 != 0;
   return !found->second || is_lost(parent_of(directory), all_lost);
 }

@@ -1,4 +1,4 @@
-// An Env whose files git and libgit2 can read, on a disk that loses power.
+// An Env that simulates power cuts while keeping real files that git and libgit2 can read.
 #pragma once
 
 #include <cstdint>
@@ -12,24 +12,24 @@
 
 namespace vxs::history_test {
 
-/// What is written goes to real files below `root`, and to a FaultEnv, which knows what the disk
-/// has of them: data that was not synced, names whose directory was not, and directories whose own
-/// name was not are lost or kept, each by itself. So it is more than any one file system would
-/// lose.
+/// Writes go both to real files under `root` and to a FaultEnv, which tracks what is durable. At a
+/// power cut, unsynced data, unsynced directory entries and unsynced directories are each lost or
+/// kept independently. This is more pessimistic than any real file system.
 class PowerCutEnv final : public store::Env {
  public:
   PowerCutEnv(std::string root, std::uint64_t seed);
 
-  /// The power goes at change number `nth` (from 1) from now on; then every change fails.
+  /// Cuts the power at the `nth` modification from now (counting from 1). All later modifications
+  /// fail.
   void cut_power_at(std::uint64_t nth);
   [[nodiscard]] bool is_cut() const { return disk_.fault_struck(); }
-  /// The files are what the disk has. `all_lost`: nothing that was not synced. REQUIRES: no open
-  /// file.
+  /// Resets the real files to the state of the simulated disk. If `all_lost` is true, all unsynced
+  /// changes are discarded; otherwise a random subset survives. REQUIRES: no files are open.
   void restore_power(bool all_lost);
 
-  /// Every commit that main has named, if only for an instant.
+  /// Every commit that main has ever pointed to.
   [[nodiscard]] const std::vector<std::string>& heads() const { return heads_; }
-  /// Replaces a file, on disk and in sight.
+  /// Replaces a file, both on the simulated disk and in the real directory.
   void put_file(const std::string& path, const std::string& text);
 
   store::IoResult<std::unique_ptr<store::EnvFile>> create_file(const std::string& path) override;
@@ -56,7 +56,8 @@ class PowerCutEnv final : public store::Env {
   std::string root_;
   std::mt19937_64 random_;
   store::test::FaultEnv disk_;
-  std::map<std::string, bool> directories_;  // below root_; true: its name is on the disk
+  // Directories under root_. The value is true if the directory's own entry is durable.
+  std::map<std::string, bool> directories_;
   std::vector<std::string> heads_;
 };
 

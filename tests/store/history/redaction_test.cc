@@ -1,4 +1,4 @@
-// Secrets that must be in no object of the repository.
+// Checks that redacted secrets do not appear in any object in the repository.
 #include "store/history/redaction.hh"
 
 #include <array>
@@ -21,7 +21,7 @@ class RedactionTest : public HistoryFixture {
     };
     reopen();
   }
-  /// Every object of the repository, those no ref leads to included.
+  /// Returns the contents of all objects, including unreachable ones.
   std::string all_objects() {
     return git_ok(repository, "cat-file --batch --batch-all-objects --unordered");
   }
@@ -31,28 +31,28 @@ class RedactionTest : public HistoryFixture {
   std::uint32_t fold_rate = 0;
 };
 
-TEST_F(RedactionTest, NoObjectHoldsTheValueHoweverItGotThere) {
-  scenario.write("/vm/1/password", kSecret);                      // created
-  scenario.write("/vm/1/password", std::string(kSecret) + "-2");  // written
-  scenario.write("/keys/deep/er", std::string("x-") + kSecret);   // below **
-  scenario.write("/keys/deep/er/child", std::string(kSecret));    // a leaf becomes a directory
-  scenario.write("/keys/deep/er", std::string(kSecret) + "-3");   // a directory's own value
+TEST_F(RedactionTest, NoObjectContainsSecret) {
+  scenario.write("/vm/1/password", kSecret);                      // Create.
+  scenario.write("/vm/1/password", std::string(kSecret) + "-2");  // Overwrite.
+  scenario.write("/keys/deep/er", std::string("x-") + kSecret);   // Matched by **.
+  scenario.write("/keys/deep/er/child", std::string(kSecret));    // Leaf becomes a directory.
+  scenario.write("/keys/deep/er", std::string(kSecret) + "-3");   // Value of a directory.
   const Seq base = scenario.last_seq();
   scenario.write("/other", "plain");
   scenario.commit({{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecret) + "-4", {}}},
-                  store::CommitKind::kMerge, 3, base);  // a branch of its own
+                  store::CommitKind::kMerge, 3, base);  // Transaction branch.
   scenario.conflict(
       {{store::ChangeKind::kWrite, "/vm/1/password", std::string(kSecret) + "-5", {}}}, 3, base,
-      "/other", scenario.last_seq());  // a transaction that failed
+      "/other", scenario.last_seq());  // Failed transaction.
   flush();
   const std::string objects = all_objects();
   EXPECT_EQ(objects.find("hunter2"), std::string::npos);
-  EXPECT_NE(objects.find("plain"), std::string::npos) << "other values are there";
+  EXPECT_NE(objects.find("plain"), std::string::npos) << "other values must be stored";
   EXPECT_EQ(value_at("vm/~0xx/1/password"), "<redacted>\n");
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(RedactionTest, FoldsAndSnapshotsHideItToo) {
+TEST_F(RedactionTest, RedactsSquashedCommitsAndSnapshots) {
   fold_rate = 1;
   reopen();
   scenario.time_step_us = 10;
@@ -65,7 +65,7 @@ TEST_F(RedactionTest, FoldsAndSnapshotsHideItToo) {
   EXPECT_EQ(all_objects().find("hunter2"), std::string::npos);
 }
 
-TEST_F(RedactionTest, OtherRulesCountFromTheNextRecordOn) {
+TEST_F(RedactionTest, NewRulesApplyFromNextRecord) {
   scenario.write("/new/name", "was-known-before");
   scenario.write("/vm/1/password", kSecret);
   flush();
@@ -76,14 +76,15 @@ TEST_F(RedactionTest, OtherRulesCountFromTheNextRecordOn) {
   flush();
   const std::string objects = all_objects();
   EXPECT_EQ(objects.find("hunter2"), std::string::npos);
-  EXPECT_NE(objects.find("was-known-before"), std::string::npos) << "what was written stays";
+  EXPECT_NE(objects.find("was-known-before"), std::string::npos)
+      << "existing history must not change";
   EXPECT_NE(objects.find("public-by-now"), std::string::npos);
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(RedactionTest, TheWayBackNamesWhatIsMissing) {
+TEST_F(RedactionTest, LoadingTreeReportsRedactedValues) {
   scenario.write("/vm/1/password", kSecret);
-  scenario.write("/vm/1/name", "<redacted>");  // a guest may well write so
+  scenario.write("/vm/1/name", "<redacted>");  // A guest can write the marker itself.
   scenario.write("/keys/empty", "");
   flush();
   store::PermTable perms;
@@ -116,7 +117,7 @@ TEST_F(RedactionTest, CredentialsAreMaskedInEveryKindOfCommit) {
   scenario.conflict({{store::ChangeKind::kWrite, path, target(3), {}}}, 3, base, "/data/plain",
                     scenario.last_seq());
   flush();
-  writer->note_lag(600'000);  // folds the following records
+  writer->note_lag(600'000);  // Squashes the following records.
   for (int i = 4; i < 9; ++i) scenario.write(path, target(i), 3);
   flush();
   ASSERT_TRUE(writer->add_snapshot(scenario.tree(), scenario.last_seq() + 10, 0,
@@ -144,7 +145,7 @@ TEST_F(RedactionTest, NewCommitsDoNotRepeatASecretStoredBeforeTheRule) {
 }
 
 // A value that resembles a SHA-1 collision is stored with the same mode as a masked one.
-TEST(Redaction, AGuestCannotForgeTheMarker) {
+TEST(Redaction, GuestCannotForgeMarker) {
   for (const std::string value : {"\x01<redacted>", "<omitted>"}) {
     const std::string blob = store::escape_complete_value(value);
     EXPECT_FALSE(store::is_incomplete_value(blob));
@@ -152,8 +153,9 @@ TEST(Redaction, AGuestCannotForgeTheMarker) {
   }
 }
 
-// A journal that ended before the history had them, and they became "".
-TEST_F(RedactionTest, Bug_TheWayBackTakesWhatIsMissingFromTheSameNodesOfAnOlderState) {
+// Regression test. If the journal ended before the history did, redacted values were restored as
+// empty strings even though the older state had them.
+TEST_F(RedactionTest, Bug_LoadingTreeRestoresRedactedValuesFromOlderState) {
   scenario.write("/vm/1/password", kSecret);
   scenario.write("/vm/2/password", kSecret);
   const store::Tree tree = scenario.tree();
@@ -170,7 +172,7 @@ TEST_F(RedactionTest, Bug_TheWayBackTakesWhatIsMissingFromTheSameNodesOfAnOlderS
   ASSERT_TRUE(store::load_tree_from_history(repository, perms, loaded, missing, &older));
   EXPECT_EQ(missing, (std::vector<std::string>{"/vm/1/password", "/vm/2/password"}));
   EXPECT_EQ(loaded.find("/vm/1/password")->value(), kSecret);
-  EXPECT_EQ(loaded.find("/vm/2/password")->value(), "") << "it is another node";
+  EXPECT_EQ(loaded.find("/vm/2/password")->value(), "") << "the node was recreated";
   EXPECT_EQ(loaded.find("/vm/1/name")->value(), "later");
 }
 

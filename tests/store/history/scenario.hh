@@ -1,4 +1,4 @@
-// Makes records as the daemon would, together with the trees they lead to.
+// Generates journal records as the daemon would, and tracks the resulting trees.
 #pragma once
 
 #include <deque>
@@ -23,7 +23,7 @@ struct OwnedChange {
   bool implicit = false;
 };
 
-/// A record that owns everything it names.
+/// A record that owns all the data it refers to.
 struct OwnedRecord {
   store::CommitRecord commit;
   store::ConflictRecord conflict;
@@ -31,28 +31,29 @@ struct OwnedRecord {
   store::StateRecord state;
   enum class Kind : std::uint8_t { kCommit, kConflict, kStart, kState } kind = Kind::kCommit;
   std::vector<OwnedChange> changes;
-  std::string text;  ///< note, path of a conflict or boot id
+  std::string text;  ///< Commit note, conflict path or boot id, depending on `kind`.
 
-  /// A record with views into this object.
+  /// Returns a record that refers to this object and to `changes_out`. Both must outlive it.
   [[nodiscard]] store::Record view(std::vector<store::Change>& changes_out) const;
 };
 
-/// Grows a tree change by change and remembers every version's handle and the records.
+/// Applies changes to a tree and stores the corresponding records and recent versions of the tree.
 class Scenario {
  public:
-  /// `begin_us`: when the first record is made.
+  /// `start_us` is the initial time of the simulated clock.
   explicit Scenario(std::int64_t begin_us = 1'700'000'000'000'000);
 
   [[nodiscard]] store::PermRef perms(std::initializer_list<protocol::PermEntry> entries);
   [[nodiscard]] const store::Tree& tree() const { return tree_; }
   [[nodiscard]] Seq last_seq() const { return seq_; }
   [[nodiscard]] std::deque<OwnedRecord>& records() { return records_; }
-  /// The tree right after record `seq` (as far as keep_versions is on).
+  /// Returns the tree just after record `seq`. Requires keep_versions; only the last 64 versions
+  /// are kept.
   [[nodiscard]] const store::Tree& at(Seq seq) const { return versions_.at(seq); }
   bool keep_versions = true;
-  std::int64_t time_step_us = 250'000;  ///< between records
+  std::int64_t time_step_us = 250'000;  ///< Time between records.
 
-  /// What a WRITE of `path` does: missing ancestors are created.
+  /// Returns the changes made by a WRITE to `path`, including the creation of missing ancestors.
   [[nodiscard]] std::vector<OwnedChange> write_changes(const store::Tree& tree, std::string path,
                                                        std::string value);
   OwnedRecord& write(std::string path, std::string value, DomId domid = 0);
@@ -63,9 +64,9 @@ class Scenario {
   OwnedRecord& conflict(std::vector<OwnedChange> changes, DomId domid, Seq base_seq,
                         std::string path, Seq blocking_seq);
   OwnedRecord& start(std::string boot_id);
-  /// `change` must not have views of texts.
+  /// Adds a state record. `change` must not contain string views, since their data is not copied.
   OwnedRecord& state(store::StateChange change);
-  /// One random record of any kind, a merge or a conflict among them.
+  /// Generates one random record, which can also be a merge or a conflict.
   void random_step(std::mt19937_64& random);
 
  private:

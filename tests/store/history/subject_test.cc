@@ -1,4 +1,5 @@
-// Subjects say what was done where the paths tell it.
+// Checks that commit subjects describe changes in terms of VMs and devices where the paths allow
+// it.
 #include "tests/store/history/history_fixture.hh"
 
 namespace vxs::history_test {
@@ -50,7 +51,7 @@ class SubjectTest : public HistoryFixture {
   }
 };
 
-TEST_F(SubjectTest, TheLifeOfAVm) {
+TEST_F(SubjectTest, DescribesVmLifecycle) {
   create_vm("web2");
   EXPECT_EQ(subject(), "xl: create web2 (dom3)\n");
   add_vif();
@@ -62,7 +63,7 @@ TEST_F(SubjectTest, TheLifeOfAVm) {
   EXPECT_EQ(subject(), "vif-bridge: set vif0 hotplug-status to connected on web2 (dom3)\n");
   by(scenario.write("/tool/x", "1"), "xenstore-write",
      "unit=command=xl.service pid=790 command=sh");
-  EXPECT_EQ(subject(), "sh: create /tool/x 1\n") << "anybody may name a unit";
+  EXPECT_EQ(subject(), "sh: create /tool/x 1\n") << "unit names are untrusted";
   scenario.write(kFront + "/state", "4", 3);
   EXPECT_EQ(subject(), "web2 (dom3): set vif0 frontend to Connected\n");
   by(scenario.write(kFront + "/state", "5"), "xl");
@@ -81,7 +82,7 @@ TEST_F(SubjectTest, TheLifeOfAVm) {
   EXPECT_EQ(complaints(repository), "");
 }
 
-TEST_F(SubjectTest, WhatHasLittleInCommonIsToldByItsLargestGroups) {
+TEST_F(SubjectTest, SummarisesUnrelatedChangesByLargestGroups) {
   create_vm("web2");
   scenario.commit({create(kHome + "/a"), create(kHome + "/b"), create("/libxl/3/c"),
                    create("/vm/1a2b/d"), create("/vm/1a2b/e"), create("/tool")},
@@ -89,7 +90,7 @@ TEST_F(SubjectTest, WhatHasLittleInCommonIsToldByItsLargestGroups) {
   EXPECT_EQ(subject(), "dom0: update 3 nodes of web2 (dom3), 2 under /vm/1a2b, 1 elsewhere\n");
 }
 
-TEST_F(SubjectTest, ANameThatSaysItIsAnotherIsNotUsedAndBytesAreEscaped) {
+TEST_F(SubjectTest, IgnoresMisleadingVmNamesAndEscapesBytes) {
   create_vm("dom7");
   EXPECT_EQ(subject(), "xl: create dom3\n");
   scenario.write(kHome + "/name", "a\x1b[2J\nSeq: 9");
@@ -118,15 +119,15 @@ TEST_F(SubjectTest, MultiNodeCommitNamesTheVmAndTheDevice) {
   EXPECT_EQ(update(kHome, "b", 3), "web2 (dom3): update 2 nodes under /local/domain/3\n");
 }
 
-TEST_F(SubjectTest, AGuestMakesNoSubjectLong) {
+TEST_F(SubjectTest, TruncatesLongGuestControlledNames) {
   create_vm("web2");
   scenario.write(kHome + "/device/" + std::string(200, 'x') + "/" + std::string(300, 'y'), "1", 3);
   EXPECT_EQ(subject(), "web2 (dom3): add " + std::string(32, 'x') + "…/" + std::string(32, 'y') +
                            "… to web2 (dom3)\n");
 }
 
-// What a writer knows of names must not depend on when it was opened.
-TEST_F(SubjectTest, ARenamedAndARemovedVmHaveTheNameOfThatMomentAfterARestartToo) {
+// The VM name in a subject must not depend on when the writer was opened.
+TEST_F(SubjectTest, UsesCurrentVmNameAfterRestartAndRename) {
   create_vm("web2");
   flush();
   reopen();

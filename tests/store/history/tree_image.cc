@@ -13,17 +13,17 @@ namespace vxs::history_test {
 namespace {
 
 struct ImageNode {
-  bool seen = false;  // a file or a directory's `.meta` names it
+  bool seen = false;  // True once a `.meta` line has described this node.
   std::string value;
   std::string permissions;
   std::pair<std::uint64_t, std::uint64_t> created;
 };
 
-// Git name -> full Xenstore name, by the Git path of the entry.
+// Reconstructs Xenstore nodes from the files in a commit.
 struct Decoder {
-  std::map<std::string, std::string> blobs;  // Git path -> content without final newline
-  std::map<std::string, ImageNode> nodes;    // Git path of the node -> node
-  std::map<std::string, std::string> full_names;
+  std::map<std::string, std::string> blobs;       // Git path -> content without the final newline.
+  std::map<std::string, ImageNode> nodes;         // Git path -> node.
+  std::map<std::string, std::string> full_names;  // Git path -> full name of a hashed entry.
 
   void fail(const std::string& what) const { throw std::runtime_error(what); }
 
@@ -54,7 +54,8 @@ struct Decoder {
       node.created = {std::stoull(created.substr(0, dot)), std::stoull(created.substr(dot + 1))};
       node.permissions = permissions;
       node.seen = true;
-      if (name != "." && !blobs.contains(path)) fail(".meta names " + path + ", which is no file");
+      if (name != "." && !blobs.contains(path))
+        fail(".meta lists " + path + ", which is not a file");
       while (words >> attribute) {
         if (attribute.starts_with("name=")) full_names[path] = attribute.substr(5);
       }
@@ -103,7 +104,7 @@ TreeImage image_of_commit(const std::string& repository, const std::string& comm
   Decoder decoder;
   TreeImage image;
   for (auto& [path, escaped, text] : files_of_commit(repository, commit)) {
-    if (path.starts_with(".special/domains/")) continue;  // no nodes
+    if (path.starts_with(".special/domains/")) continue;  // Domain records, not nodes.
     if (!text.ends_with('\n')) decoder.fail(path + " does not end with a newline");
     if (Decoder::base(path) != ".meta") text.pop_back();
     decoder.blobs[path] = escaped ? protocol::unescape(text).value() : text;
@@ -127,7 +128,7 @@ TreeImage image_of_commit(const std::string& repository, const std::string& comm
       children;
   std::map<std::string, const ImageNode*> by_path;
   for (const auto& [git_path, node] : decoder.nodes) {
-    if (!node.seen) decoder.fail("nothing describes " + git_path);
+    if (!node.seen) decoder.fail("no metadata for " + git_path);
     const std::string path = decoder.xenstore_path(git_path);
     by_path[path] = &node;
     if (path.empty()) continue;

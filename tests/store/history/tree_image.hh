@@ -1,5 +1,5 @@
-// A tree as plain data, from a Tree and from a commit through stock git: what docs/git-layout.md
-// says must give the same image. The decoder is written from that text alone.
+// Converts a Tree or a Git commit to a plain representation for comparison. The commit decoder is
+// based only on docs/git-layout.md, so that the tests also verify that document.
 #pragma once
 
 #include <map>
@@ -9,13 +9,13 @@
 
 namespace vxs::history_test {
 
-/// Path -> value, permissions in `.meta` form and children in creation order, one line for each
-/// node.
+/// Maps each node's path to one line with its value, its permissions (in `.meta` format) and its
+/// children in creation order.
 using TreeImage = std::map<std::string, std::string>;
 
 [[nodiscard]] TreeImage image_of(const store::Tree& tree);
-/// Reads a commit with `git ls-tree -r` and `git cat-file --batch`. Throws std::runtime_error where
-/// the layout is not as documented.
+/// Decodes a commit, read with files_of_commit(). Throws std::runtime_error if the layout differs
+/// from the documentation.
 [[nodiscard]] TreeImage image_of_commit(const std::string& repository, const std::string& commit);
 
 }  // namespace vxs::history_test
