@@ -20,8 +20,9 @@ constexpr std::chrono::milliseconds kFirstPause{10};
 constexpr std::chrono::milliseconds kLastPause{1000};
 constexpr int kAcceptsPerPass = 64;
 
-/// No supervisor of this boot can have given out this number, since none accepts a million
-/// connections per second. A daemon that meets a name again may take it for the same connection.
+/// Returns the first client number. No earlier supervisor can have used it since boot, because a
+/// supervisor accepts fewer than a million connections per second. Names must be unique because a
+/// daemon may treat two descriptors with the same name as the same connection.
 std::uint64_t microseconds_since_boot() {
   timespec now{};
   ::clock_gettime(CLOCK_BOOTTIME, &now);
@@ -44,7 +45,7 @@ void Acceptor::set_room(std::size_t room) noexcept {
 
 void Acceptor::accept(int listener, Channel& daemon) {
   for (int i = 0; i < kAcceptsPerPass; ++i) {
-    if (kept_.all().size() >= room_) return rest("there is no room for more");
+    if (kept_.all().size() >= room_) return rest("descriptor limit reached");
     process::Descriptor client(::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
     if (!client) {
       if (errno == EAGAIN || errno == EWOULDBLOCK) return;
@@ -61,8 +62,8 @@ void Acceptor::accept(int listener, Channel& daemon) {
 }
 
 void Acceptor::rest(const char* why) {
-  // Limited, because clients that come and go would write a line each time.
-  const auto text = fmt::format("supervisor: no clients are accepted for now: {}", why);
+  // Rate-limited, because short-lived clients could otherwise trigger one line each.
+  const auto text = fmt::format("supervisor: cannot accept new clients: {}; retrying", why);
   if (const auto line = limiter_.line(0, Clock::now(), text)) spdlog::warn("{}", *line);
   pause_ = std::clamp(2 * pause_, kFirstPause, kLastPause);
   again_at_ = Clock::now() + pause_;

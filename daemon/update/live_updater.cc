@@ -20,8 +20,8 @@
 namespace vxs::daemon {
 namespace {
 
-/// The exit status after handing over. It is not 0, so that a supervisor that missed the order
-/// starts this program again.
+/// The exit status after a handover. It is non-zero so that a supervisor that did not receive EXEC
+/// restarts the current binary.
 constexpr int kHandedOver = 75;
 
 std::vector<std::string> split_words(std::string_view line) {
@@ -53,7 +53,7 @@ UpdateHost::File LiveUpdater::look_at(const std::string& file) {
 }
 
 tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
-  // O_NONBLOCK, because the file may have been replaced by a FIFO since -f.
+  // O_NONBLOCK prevents a hang if the file has been replaced by a FIFO since `live-update -f`.
   process::Descriptor program(::open(order.file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
   if (!program) return tl::make_unexpected("File not accessible.");
   struct stat status {};
@@ -62,11 +62,12 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
   }
   const auto note = process::read_elf_note(program.get());
   spdlog::info("live update to {} ({})", protocol::escaped(order.file),
-               note ? "a vxenstored" : "another program");
+               note ? "vxenstored" : "not vxenstored");
   if (!note) {
     if (swap_ == nullptr) {
       return tl::make_unexpected(
-          "The file is no vxenstored, and handing over to another xenstored is not available.");
+          "The file is not a vxenstored binary, and a hot swap to another xenstored is not "
+          "available.");
     }
     auto begun = swap_->begin(order, std::move(program));
     swapping_ = begun.has_value();
@@ -74,16 +75,17 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
     return begun;
   }
   if (note->state_format < kOwnElfNote.state_format) {
-    return tl::unexpected(fmt::format(
-        "The file is an older vxenstored: it knows state of format {}, and this one's is {}.",
-        note->state_format, kOwnElfNote.state_format));
+    return tl::unexpected(
+        fmt::format("The file is an older vxenstored: it supports state format {}, but the running "
+                    "daemon uses format {}.",
+                    note->state_format, kOwnElfNote.state_format));
   }
   if (note->session_area < kOwnElfNote.session_area ||
       note->oldest_session_area > kOwnElfNote.session_area) {
-    return tl::unexpected(fmt::format(
-        "The file is {} vxenstored: it cannot take up the connections of this one. Stop the daemon "
-        "and start the new one instead.",
-        note->session_area < kOwnElfNote.session_area ? "an older" : "a newer"));
+    return tl::unexpected(
+        fmt::format("The file is {} vxenstored that cannot restore the running daemon's "
+                    "connections. Stop the daemon and start the new binary instead.",
+                    note->session_area < kOwnElfNote.session_area ? "an older" : "a newer"));
   }
   if (note->protocol < kOwnElfNote.protocol) {
     return tl::unexpected(fmt::format(
@@ -97,8 +99,8 @@ tl::expected<void, std::string> LiveUpdater::begin(const UpdateOrder& order) {
   same_formats_ = note->state_format == kOwnElfNote.state_format &&
                   note->session_area == kOwnElfNote.session_area;
   checkpointed_ = false;
-  // The requester gets an answer even if the disk hangs. -t is about transactions: with -t 0 the
-  // checkpoint still has the usual time.
+  // The deadline ensures that the requester gets a reply even if the disk hangs. -t only concerns
+  // transactions, so it can extend the deadline but not shorten it.
   written_by_ =
       std::chrono::steady_clock::now() + std::max(std::chrono::seconds(order.timeout_s), patience_);
   hooks_.ask_for_pass();
@@ -132,10 +134,11 @@ bool LiveUpdater::pass() {
   if (!order_) return false;
   if (hooks_.checkpoint_busy()) {
     if (std::chrono::steady_clock::now() < written_by_) return true;
-    fail("The checkpoint that the new program begins with was not written in time.");
+    fail("Timed out writing a checkpoint before the update.");
     return false;
   }
-  // A checkpoint shortens the pause, because the new program has less to replay. It is optional.
+  // A checkpoint is optional. It shortens the pause, because the new daemon has fewer records to
+  // replay.
   if (!std::exchange(checkpointed_, true) && hooks_.start_checkpoint()) return true;
   hand_over();
   return false;
@@ -144,7 +147,8 @@ bool LiveUpdater::pass() {
 std::vector<std::string> LiveUpdater::words() const {
   auto own = supervisor::Client::own_words();
   if (!order_->command_line || own.empty()) return own;
-  std::vector<std::string> result{own.front(), "-N"};  // the supervisor's child, as we are
+  // -N keeps the new daemon in the foreground, as the supervisor's child.
+  std::vector<std::string> result{own.front(), "-N"};
   for (auto& word : split_words(*order_->command_line)) result.push_back(std::move(word));
   return result;
 }
@@ -156,23 +160,24 @@ void LiveUpdater::hand_over() {
   note->ordinal = order_->ordinal;
   note->version = kVersion;
   const auto fd = note->write();
-  if (!fd) return fail("There is no memory for a note to the new program.");
+  if (!fd) return fail("Cannot create the update marker: out of memory or file descriptors.");
   (void)supervisor_->keep(kUpdateName, fd.get());
-  VXS_CRASH_POINT("update-noted");
+  VXS_CRASH_POINT("update-marker-stored");
   if (!supervisor_->exec(std::move(program_), words(), patience_, same_formats_)) {
     supervisor_->release(kUpdateName);
-    return fail("The supervisor does not hear what program to start.");
+    return fail(
+        "Cannot send the new binary to the supervisor: the supervisor is not responding, or the "
+        "command line is too long.");
   }
   VXS_CRASH_POINT("update-exec-sent");
   timespec now{};
   ::clock_gettime(CLOCK_MONOTONIC, &now);
   const auto now_us =
       static_cast<double>(now.tv_sec) * 1e6 + static_cast<double>(now.tv_nsec) / 1e3;
-  spdlog::info(
-      "live update: the old one stopped within {:.1f} ms at Seq {}; the new program is to go on",
-      (now_us - static_cast<double>(note->stopped_us)) / 1e3, note->seq);
+  spdlog::info("live update: stopped in {:.1f} ms at #{}; handing over to the new binary",
+               (now_us - static_cast<double>(note->stopped_us)) / 1e3, note->seq);
   logging::stop();
-  // As after a SIGKILL: everything is where the next one finds it.
+  // Exit without cleaning up. The new daemon recovers the state exactly as it would after SIGKILL.
   ::_exit(kHandedOver);
 }
 

@@ -30,14 +30,15 @@ using store::migration::LiveConnection;
 
 namespace {
 
-/// -F does not help: it is about transactions, and without a daemon the host has no store.
+/// Returns the error for a binary that cannot load the state stream. -F does not override this
+/// check: it only concerns transactions, and the host would be left without a store.
 std::string no_successor() {
   const std::string names = swap::installed_daemons();
   return fmt::format(
-      "The file is no xenstored that can go on for this one: all connections would end, and the "
-      "store would be empty. oxenstored cannot, and what a script starts cannot be examined. Name "
-      "the program of a C xenstored itself{}{}.",
-      names.empty() ? "" : ", that of the running Xen: ", names);
+      "The file is not a xenstored binary that can take over: all connections and the contents of "
+      "the store would be lost. oxenstored and wrapper scripts are not supported. Specify the C "
+      "xenstored binary itself{}{}.",
+      names.empty() ? "" : ", matching the running Xen version: ", names);
 }
 
 }  // namespace
@@ -47,19 +48,20 @@ tl::expected<void, std::string> StockUpdate::begin(const UpdateOrder& order,
   if (!swap::takes_over(binary.get())) return tl::unexpected(no_successor());
   if (world_.hypervisor == nullptr) {
     return tl::make_unexpected(
-        "This daemon serves without Xen, and a C xenstored does not start without it: all "
-        "connections would end, and the store would be empty.");
+        "The daemon is running without Xen, which C xenstored requires: all connections and the "
+        "contents of the store would be lost.");
   }
   if (order.version == 2U && !swap::reads_version_2(binary.get()))
     return tl::make_unexpected(kVersionNotSupported);
   struct stat status {};
   if (::fstat(binary.get(), &status) != 0) return tl::make_unexpected("File not accessible.");
   if (auto may = world_.may_update(); !may) return may;
-  // The transaction may be another program's: dom0's kernel shares its ring among all who ask.
+  // The transaction may belong to another process, because the dom0 kernel multiplexes all its
+  // clients over one ring.
   const Connection* requester = world_.server.find_connection(order.connection);
   if (!order.force && requester != nullptr && !requester->branches.empty()) {
     return tl::make_unexpected(
-        "This connection has a transaction open, which could not end before the answer. "
+        "This connection has an open transaction, which cannot finish while the update is pending. "
         "Try again.");
   }
   order_ = order;
@@ -75,7 +77,7 @@ void StockUpdate::cancel() {
   world_.server.admission().hold_starts(false);
 }
 
-/// As the C daemon says it.
+/// The wording matches C xenstored.
 std::string StockUpdate::long_transactions() const {
   const std::int64_t now = world_.server.clock().monotonic_us();
   std::string text;
@@ -110,41 +112,43 @@ tl::expected<bool, std::string> StockUpdate::transactions_are_over() const {
   return true;
 }
 
-/// Until everything has come to rest a refusal changes nothing.
+/// Until the daemon is quiesced, the handover can be rejected without side effects.
 std::string StockUpdate::go() {
   struct stat status {};
   if (::stat(order_->file.c_str(), &status) != 0 || supervisor::identity_of(status) != identity_) {
-    return "The file was replaced after it had been examined. Try again.";
+    return "The file has changed since it was validated. Try again.";
   }
   if (const auto checked = check_no_half_made_domain(); !checked) return checked.error();
-  // Our ports are closed with the last descriptor of their handle.
+  // The event channel ports stay bound only while a descriptor for their handle remains open.
   if (world_.hypervisor != nullptr)
     world_.supervisor.keep(kEventsName, world_.hypervisor->event_fd());
   const auto numbers = world_.supervisor.hold();
   if (!numbers) {
-    world_.supervisor.go_on();  // it may hear of the hold yet
+    world_.supervisor.go_on();  // The supervisor may still process the HOLD.
     return numbers.error().text;
   }
   VXS_CRASH_POINT("swap-held");
   auto done = world_.come_to_rest();
-  VXS_CRASH_POINT("swap-at-rest");
+  VXS_CRASH_POINT("swap-quiesced");
   if (done) done = check_no_half_made_domain();
   if (done) done = write(*numbers).map_error([](const auto& error) { return error.text; });
   if (done) {
-    spdlog::info("live update: ending; the supervisor becomes {}", order_->file);
-    // The other program locks the pid file, and ends if it cannot. The service manager may have our
-    // descriptors for a moment longer, and with them the locks.
+    spdlog::info("live update: exiting; the supervisor will execute {}", order_->file);
+    // Release the locks explicitly. C xenstored exits if it cannot lock the pid file, and the
+    // service manager may hold copies of the locked descriptors for a little longer.
     for (const char* lock : {process::kStateLock, process::kJournalLock, process::kPidFileLock,
                              process::kSocketLock}) {
       process::FileLock::release(world_.supervisor.kept(lock));
     }
     end(EXIT_SUCCESS);
   }
-  spdlog::error("live update: {}; going on as after a restart", done.error());
+  spdlog::error("live update: {}; restarting the daemon", done.error());
   if (!world_.supervisor.await_supervisor()) {
     world_.supervisor.managed()
-        ? spdlog::error("live update: the supervisor is gone; the service manager is to start both")
-        : spdlog::critical("live update: nobody is there to start this daemon again");
+        ? spdlog::error(
+              "live update: the supervisor has exited; the service manager will restart both "
+              "processes")
+        : spdlog::critical("live update: cannot restart the daemon: no supervisor is running");
   }
   end(EXIT_FAILURE);
 }
@@ -166,7 +170,8 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   const auto listener = std::find_if(numbers.begin(), numbers.end(), [](const auto& one) {
     return one.first.starts_with(supervisor::kListenPrefix);
   });
-  // A daemon that reads version 1 offers guests no features, and no C daemon offers reconnection.
+  // A daemon that reads version 1 streams offers no features to guests, and no C xenstored offers
+  // reconnection.
   const std::uint32_t features = order_->version == 2U ? kOfferedFeatures & ~kFeatureReconnect : 0;
   swap::Estate estate{
       .config = world_.config,
@@ -180,15 +185,17 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
       .features = features};
   if (world_.hypervisor != nullptr) estate.descriptors.event_fd = pass_on(kEventsName);
   if (world_.rings != nullptr) estate.connections = world_.rings->hand_over(features);
-  VXS_CRASH_POINT("swap-rings-let-go");
+  VXS_CRASH_POINT("swap-rings-released");
   for (const SessionSlot* slot : world_.sessions.open_slots()) {
     if (slot->kind() == SessionKind::kRing) {
       if (auto live = waiting_ring(*slot)) estate.connections.push_back(std::move(*live));
       continue;
     }
     if (swap::owes_long_reply(*slot)) {
-      spdlog::warn("live update: pid {} loses its connection: it did not read a long directory",
-                   slot->peer().pid);
+      spdlog::warn(
+          "live update: disconnecting pid {}: its unread large directory reply cannot be "
+          "transferred",
+          slot->peer().pid);
       continue;
     }
     LiveConnection live = swap::read_slot(*slot);
@@ -202,11 +209,12 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   const auto exported = swap::write_stream(estate);
   if (!exported) return tl::unexpected(exported.error());
   for (const auto& loss : exported->losses) {
-    spdlog::warn("live update: not carried: {}", store::migration::describe(loss));
+    spdlog::warn("live update: not transferred: {}", store::migration::describe(loss));
   }
-  spdlog::info("live update: {}: {} nodes, {} connections with {} watches; {} not carried",
-               swap::stream_path(), exported->nodes, exported->connections, exported->watches,
-               exported->losses.size());
+  spdlog::info(
+      "live update: wrote {} (nodes: {}, connections: {}, watches: {}, not transferred: {})",
+      swap::stream_path(), exported->nodes, exported->connections, exported->watches,
+      exported->losses.size());
   auto renaming =
       swap::prepare_end(world_.env, world_.config.journal_dir,
                         world_.meta(world_.server.journal().last_seq() + 1), world_.empty_tree());
@@ -214,9 +222,10 @@ StartResult<void> StockUpdate::write(const std::map<std::string, int>& numbers) 
   order.renames.push_back(std::move(*renaming));
   VXS_CRASH_POINT("swap-end-prepared");
   tell_next();
-  VXS_CRASH_POINT("swap-noted");
+  VXS_CRASH_POINT("swap-marker-stored");
   auto handed_over = world_.supervisor.hand_over(order);
-  // Or the next start would take it for a checkpoint during which this daemon died.
+  // Remove the staged checkpoint, or the next start would conclude that the daemon crashed while
+  // writing it.
   if (!handed_over) (void)world_.env.remove_file(order.renames.back().first);
   return handed_over;
 }
@@ -228,10 +237,10 @@ tl::expected<void, std::string> StockUpdate::check_no_half_made_domain() const {
         account->level(config::Quota::kNodes).now == 0) {
       continue;
     }
-    return tl::unexpected(fmt::format(
-        "Domain {} owns nodes and is not introduced: xenstored would end itself over them. Try "
-        "again when it runs.",
-        owner.domid));
+    return tl::unexpected(
+        fmt::format("Domain {} owns nodes but has not been introduced, which would make C "
+                    "xenstored abort. Try again when the domain is running.",
+                    owner.domid));
   }
   return {};
 }
@@ -251,8 +260,8 @@ std::optional<LiveConnection> StockUpdate::waiting_ring(const SessionSlot& slot)
   return live;
 }
 
-/// Should the supervisor be unable to become the program, we are started again, with `-s` as the
-/// first request that was not answered.
+/// Stores an error reply in case the supervisor cannot execute the new binary. The supervisor then
+/// restarts vxenstored, which executes the pending `-s` request again and sends this reply.
 void StockUpdate::tell_next() {
   UpdateNote note;
   note.stage = UpdateNote::Stage::kFailed;
@@ -264,7 +273,8 @@ void StockUpdate::tell_next() {
   if (note_) world_.supervisor.keep(kUpdateName, note_.get());
 }
 
-/// Nothing is destroyed: ports and connections are the next program's.
+/// Exits without running destructors, because the ports and connections must stay open for the next
+/// daemon.
 void StockUpdate::end(int status) {
   logging::stop();
   ::_exit(status);

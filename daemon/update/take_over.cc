@@ -22,6 +22,7 @@
 #include "daemon/update/left_behind.hh"
 #include "daemon/update/slot_stream.hh"
 #include "daemon/xen/xen_hypervisor.hh"
+#include "store/byte_size.hh"
 #include "store/crash_point.hh"
 #include "store/history/history_options.hh"
 #include "store/journal/checkpoint.hh"
@@ -39,14 +40,14 @@ using store::migration::ImportOptions;
 using store::migration::LiveConnection;
 
 constexpr const char* kListenName = "listen";
-/// Of a journal that is damaged: where its files go. What it had is not wanted, but not ours to
-/// throw away.
+/// Subdirectory to which the files of a corrupt journal are moved. They are no longer needed, but
+/// deleting them is left to the administrator.
 constexpr const char* kSetAside = "set-aside";
-/// Numbers left out where nobody knows which were given.
+/// How many sequence numbers to skip when the last one used cannot be determined.
 constexpr Seq kUnknownNumbers = Seq{1} << 32;
 
-/// A number for client-<n> that no supervisor of this boot has given out: they count from the
-/// microseconds since the boot.
+/// Returns a number for client-<n> that no supervisor has used since boot. Supervisors also start
+/// counting at the number of microseconds since boot.
 std::uint64_t first_client_number() {
   timespec now{};
   ::clock_gettime(CLOCK_BOOTTIME, &now);
@@ -79,7 +80,7 @@ class TakeOver {
  private:
   void note(std::string sentence) { out_.notes.push_back(std::move(sentence)); }
 
-  /// No other daemon may use the directories from now on: ours is given the locks.
+  /// Locks the directories against other daemons. The locks are passed on to the new daemon.
   StartResult<void> lock() {
     if (auto made = process::prepare_directories(config_); !made) return made;
     process::KeptLocks none;
@@ -89,7 +90,8 @@ class TakeOver {
     return {};
   }
 
-  /// Of what we were once before, only the numbers count: none is given twice.
+  /// Reads the counters from any journal and history left by an earlier vxenstored, so that
+  /// sequence numbers and ids are never reused. The old state itself is not used.
   void look_at_old_journal() {
     store::Tree tree = beginning_.tree;
     store::RecoveryReport report;
@@ -99,7 +101,7 @@ class TakeOver {
     if (!loaded) {
       old_is_damaged_ = true;
       last += kUnknownNumbers;
-      note(fmt::format("the journal of an earlier time cannot be read ({}); it goes to {}/{}",
+      note(fmt::format("cannot read the existing journal ({}); moving it to {}/{}",
                        loaded.error().message, config_.journal_dir, kSetAside));
     }
     if (config_.history && beginning_.env.exists(config_.history_dir())) {
@@ -137,7 +139,7 @@ class TakeOver {
       for (const daemon::DomainInfo& info : beginning_.xen->domains) identify(info);
     }
     if (const auto checked = check_socket(imported_.descriptors.socket_fd, true); !checked) {
-      return start_error(out_.stream + ": the listening socket: " + checked.error());
+      return start_error(out_.stream + ": invalid listening socket: " + checked.error());
     }
     return beginning_.oxenstored != nullptr ? go_on_for_oxenstored() : StartResult<void>();
   }
@@ -147,18 +149,19 @@ class TakeOver {
     const bool has_rings =
         std::any_of(all.begin(), all.end(), [](const auto& one) { return one.ring.has_value(); });
     if (has_rings && !beginning_.xen) {
-      return start_error("there are guests, and this program cannot serve them without Xen");
+      return start_error("cannot take over guest connections: Xen is not available");
     }
-    // It names oxenstored there.
+    // Remove the node that contains the path of oxenstored.
     (void)beginning_.tree.apply({.path = kProgramNode, .value = {}, .perms = {}}, meta_.seq);
     out_.options = options_to_go_on(*beginning_.oxenstored, config_, beginning_.tree, out_.notes);
     return {};
   }
 
-  /// The other end of what the daemon before had bound is surer than what nodes say of it. It also
-  /// proves that nobody died meanwhile, whose domid another one has now.
+  /// Takes each ring's remote port from the channel that the previous daemon bound, which is more
+  /// reliable than the value in the store. A connected channel also proves that the domain has not
+  /// been destroyed and its domid reused.
   void look_at_ports(const std::vector<daemon::EventChannel>& channels) {
-    if (channels.empty()) return;  // Xen did not say
+    if (channels.empty()) return;  // Xen did not report the channels.
     for (const LiveConnection& one : imported_.connections) {
       if (!one.ring || one.local_port == 0) continue;
       const auto found = std::lower_bound(channels.begin(), channels.end(), one.local_port,
@@ -175,8 +178,9 @@ class TakeOver {
     }
   }
 
-  /// The daemon before served this domain until a moment ago, so it is the life there is. Of one
-  /// that closed its channel since, that is not known.
+  /// Records the identity of a running domain. The previous daemon was serving this domid a moment
+  /// ago, so it is assumed to be the same domain instance, unless its event channel has since been
+  /// closed.
   void identify(const daemon::DomainInfo& info) {
     const auto found = imported_.system.domains.find(info.domid);
     if (found == imported_.system.domains.end() || info.dying) return;
@@ -198,7 +202,7 @@ class TakeOver {
         continue;
       }
       if (const auto added = add(one, number); !added) {
-        note(fmt::format("connection {} ends here: {}", one.id, added.error()));
+        note(fmt::format("dropping connection {}: {}", one.id, added.error()));
         imported_.system.connections.erase(one.id);
         continue;
       }
@@ -208,14 +212,15 @@ class TakeOver {
     return {};
   }
 
-  /// Of the run that follows.
+  /// Returns the first transaction id for the daemon that is about to start.
   [[nodiscard]] TxId next_tx() const noexcept { return daemon::first_unused_tx(meta_.starts + 1); }
 
-  /// Gives the client a session.
+  /// Creates a session slot for a socket client.
   tl::expected<void, std::string> add(const LiveConnection& client, std::uint64_t number) {
     if (auto checked = check_socket(client.fd, false); !checked) return checked;
     if (!sockets_.insert(client.fd).second) {
-      return tl::unexpected(fmt::format("descriptor {} is another one's too", client.fd));
+      return tl::unexpected(
+          fmt::format("descriptor {} is already used by another connection", client.fd));
     }
     ucred peer{};
     socklen_t size = sizeof peer;
@@ -228,15 +233,17 @@ class TakeOver {
                                                  .uid = peer.uid,
                                                  .features = daemon::kSocketFeatures,
                                                  .command = {}}});
-    if (!slot) return tl::make_unexpected("there is no room for it in the session area");
+    if (!slot) return tl::make_unexpected("the session area is full");
     if (fill_slot(client, next_tx(), **slot)) return {};
     area_->close_slot(**slot);
-    return tl::unexpected(fmt::format("{} bytes of requests and {} of replies are too many",
-                                      client.input.size(), client.output.size()));
+    return tl::unexpected(fmt::format("too much pending data ({} of requests, {} of replies)",
+                                      store::format_size(client.input.size()),
+                                      store::format_size(client.output.size())));
   }
 
-  /// Its indices are in its page: where they are when nothing is being moved, the ring goes on.
-  /// False: there is no room for it, or for what is on its way.
+  /// Creates a session slot for a ring. The ring indices are in the shared page, so processing
+  /// resumes from their current values. Returns false if no slot is available or the in-flight data
+  /// does not fit.
   bool add_ring(const LiveConnection& ring) {
     if (!beginning_.xen) return false;
     const auto& domain = imported_.system.domains[*ring.ring];
@@ -257,12 +264,12 @@ class TakeOver {
     return false;
   }
 
-  /// With them all ports stay bound, and no event is lost.
+  /// Keeps the event channel descriptor, so that all ports stay bound and no event is lost.
   void keep_events(std::set<int>& wanted) {
     if (!beginning_.xen) return;
     const int fd = imported_.descriptors.event_fd;
     if (const auto checked = daemon::check_event_device(fd); !checked) {
-      note("the event channels are bound anew: " + checked.error());
+      note("rebinding the event channels: " + checked.error());
       return;
     }
     wanted.insert(fd);
@@ -311,8 +318,8 @@ class TakeOver {
             ? "from oxenstored"
             : fmt::format("stream version {}", static_cast<unsigned>(imported_.version));
     out_.summary =
-        fmt::format("{}: {} nodes, {} watches, {} domains, {} clients; they go on at Seq {}", from,
-                    imported_.nodes, imported_.watches, imported_.system.domains.size(),
+        fmt::format("{} (nodes: {}, watches: {}, domains: {}, clients: {}); continuing at #{}",
+                    from, imported_.nodes, imported_.watches, imported_.system.domains.size(),
                     sockets_.size(), meta_.seq);
   }
 
@@ -325,7 +332,7 @@ class TakeOver {
   Imported imported_;
   std::unique_ptr<daemon::SessionArea> area_;
   std::set<int> sockets_;
-  std::set<DomId> cut_off_;  ///< whose rings had a port that is not connected to them any more
+  std::set<DomId> cut_off_;  ///< Domains whose ring port is no longer connected to them.
 };
 
 }  // namespace
@@ -336,7 +343,7 @@ StartResult<TakenOver> take_over(const config::Config& config, Beginning beginni
   try {
     return TakeOver(config, std::move(beginning)).run();
   } catch (const std::bad_alloc&) {
-    return start_error("there is no memory for the state");
+    return start_error("cannot import the state: out of memory");
   }
 }
 

@@ -18,12 +18,13 @@ void JournalCore::set_checkpoint(Seq seq, Seq previous, std::uint64_t bytes_sinc
 }
 
 IoError JournalCore::failing_still() {
-  return {EIO, "journal: the disk failed just before this start"};
+  return {EIO, "cannot write to the journal: the disk failed just before the daemon restarted"};
 }
 
 void JournalCore::checkpoint_done(Seq seq) {
   if (seq <= checkpoint_seq_) return;
-  // The log since the old checkpoint is taken as evenly filled: an estimate is all its users need.
+  // Assume that all records since the old checkpoint have the same size. Callers only need an
+  // estimate.
   const Seq before = last_seq_ - std::min(checkpoint_seq_, last_seq_);
   const Seq after = last_seq_ - std::min(seq, last_seq_);
   if (before > 0) {
@@ -42,8 +43,8 @@ void JournalCore::history_done(Seq seq) {
   remove_covered();
 }
 
-// Until the checkpoint before the newest covers them: should the newest be damaged, nothing is
-// lost.
+// Segments are normally kept until the previous checkpoint covers them, so that nothing is lost if
+// the newest checkpoint is corrupt.
 void JournalCore::remove_covered() {
   if (!removes_) return;
   store_->remove_covered(std::min(previous_checkpoint_, history_seq_));
@@ -59,15 +60,17 @@ void JournalCore::give_up_spare() {
 IoResult<void> JournalCore::measure(const Record& record, std::size_t& payload,
                                     std::size_t& frame) {
   if (record_seq(record) != last_seq_ + 1) {
-    return tl::unexpected(IoError{EINVAL, "journal: a record out of order"});
+    return tl::unexpected(
+        IoError{EINVAL, "cannot append to the journal: the record is out of sequence"});
   }
   if (!encoder_.measure(record, payload)) {
-    return tl::unexpected(IoError{EINVAL, "journal: a record without path or permissions"});
+    return tl::unexpected(
+        IoError{EINVAL, "cannot append to the journal: the record lacks a path or permissions"});
   }
   frame = frame_bytes(payload);
   if (has_spare_ && store_->is_pressed(frame)) give_up_spare();
   if (payload > kMaxPayloadBytes || store_->exceeds_budget(frame)) {
-    return tl::unexpected(IoError{ENOSPC, "journal: a record larger than the journal"});
+    return tl::unexpected(IoError{ENOSPC, "cannot append to the journal: the record is too large"});
   }
   return {};
 }

@@ -38,8 +38,8 @@ void Recovery::set_damage(const std::string& path, std::uint64_t offset, const s
   JournalError error;
   error.kind = JournalError::Kind::kDamaged;
   error.message = path + " at byte " + std::to_string(offset) + ": " + what +
-                  "; the state is known up to Seq " + std::to_string(expected_ - 1) +
-                  " only. Nothing was changed. Run `vxs fsck` to see what is left";
+                  "; the state can only be recovered up to #" + std::to_string(expected_ - 1) +
+                  " (no files were modified). Run `vxs fsck` for details";
   damage_ = std::move(error);
 }
 
@@ -74,7 +74,7 @@ tl::expected<void, JournalError> Recovery::run() {
   }
   auto replayed = replay();
   if (replayed && stop_before_ != kNoLimit) {
-    // A record did not fit and may be half applied: once more, up to it.
+    // A record failed to apply and may be partly applied. Start again and stop before that record.
     tree_ = initial_;
     report_.system = {};
     report_.records_replayed = 0;
@@ -86,7 +86,7 @@ tl::expected<void, JournalError> Recovery::run() {
   report_.last_seq = last_seq_;
   if (!bad_checkpoints_.empty() && *bad_checkpoints_.rbegin() > last_seq_) {
     set_damage(path_of(*bad_checkpoints_.rbegin()), 0,
-               "the checkpoint is damaged, and the records before it are gone");
+               "the checkpoint is damaged, and the records needed to rebuild it are missing");
   }
   report_.fresh = last_seq_ == 0 && !damage_;
   const bool went_on = report_.other_boot || damage_ || last_seq_ != report_.checkpoint_seq;
@@ -119,7 +119,7 @@ tl::expected<void, JournalError> Recovery::load_newest_checkpoint() {
   expected_ = base_first_;
   for (std::size_t i = survey_.checkpoints.size(); i-- > 0;) {
     const Seq seq = survey_.checkpoints[i];
-    if (seq < base_first_) break;  // of a life that ended
+    if (seq < base_first_) break;  // Predates the last state reset.
     if (seq >= stop_before_) continue;
     auto meta = load_checkpoint(env_, path_of(seq), perms_, tree_, report_.system);
     if (meta) {
@@ -134,7 +134,8 @@ tl::expected<void, JournalError> Recovery::load_newest_checkpoint() {
     }
     if (meta.error().kind != JournalError::Kind::kDamaged) return tl::unexpected(meta.error());
     bad_checkpoints_.insert(seq);
-    report_.notes.push_back(meta.error().message + "; an older state and the records are used");
+    report_.notes.push_back(meta.error().message +
+                            "; replaying the journal from an older state instead");
   }
   return {};
 }
@@ -155,7 +156,8 @@ void Recovery::look_at_boot() {
   }
 }
 
-// State of another boot that is not wanted: only its numbers count.
+// Used when the existing state is discarded. Scans the segments only for their sequence numbers and
+// counters, so that new ones can continue from there.
 void Recovery::find_highest() {
   if (!survey_.checkpoints.empty()) last_seq_ = survey_.checkpoints.back();
   for (std::size_t i = 0; i < survey_.segments.size(); ++i) {
@@ -179,13 +181,13 @@ void Recovery::find_highest() {
   }
   report_.checkpoint_seq = 0;
   report_.fresh = false;
-  if (options_.begin_above != 0) {  // the caller knows why
+  if (options_.begin_above != 0) {  // The caller requested the reset, so no note is needed.
     last_seq_ = std::max(last_seq_, options_.begin_above);
     return;
   }
   report_.notes.push_back(
-      "the state found is of an earlier boot and was left to history; Seq goes "
-      "on after " +
+      "the state from a previous boot was not restored and is kept only in the history; sequence "
+      "numbers continue after #" +
       std::to_string(last_seq_));
 }
 
@@ -208,7 +210,7 @@ tl::expected<void, JournalError> Recovery::replay() {
       return {};
     }
     begun = true;
-    ++report_.segments;  // not those that only history still needs
+    ++report_.segments;  // Excludes segments that are kept only for the history.
     auto more = replay_segment(i);
     if (!more) return tl::unexpected(more.error());
     if (!*more) return {};
@@ -216,9 +218,10 @@ tl::expected<void, JournalError> Recovery::replay() {
   return {};
 }
 
-// Whether a reboot may have taken what is missing in segment `index`, of such an identity. Not
-// where a later one was begun in this boot: it continues from what could be read then. Nor where
-// one was synced, which promises what it continues from.
+// Returns true if a reboot can explain missing data in segment `index`, which has the given
+// identity. This requires that the segment and all later ones were written with
+// Durability::kProcess during another boot. A segment started during this boot continues from
+// records that were readable at the time, and a synced segment guarantees the records before it.
 bool Recovery::may_be_lost(std::size_t index, const SegmentIdentity& identity) const noexcept {
   const auto keeps = [this](const SegmentIdentity& of) {
     return of.durability != Durability::kProcess || same_boot(of);
@@ -230,22 +233,23 @@ bool Recovery::may_be_lost(std::size_t index, const SegmentIdentity& identity) c
                       });
 }
 
-// The first segment of a life and every checkpoint are synced with their names: a beginning that is
-// gone (`begun` false) is damage under any policy.
+// Handles a gap before segment `index`. Checkpoints and the first segment after a state reset are
+// always synced together with their directory entries. If neither was found (`has_base_state` is
+// false), the gap is therefore damage in every durability mode.
 void Recovery::missing_before(std::size_t index, bool begun) {
   const FoundSegment& segment = survey_.segments[index];
-  const std::string what = "it begins with Seq " + std::to_string(segment.opening.first_seq) +
-                           ", but Seq " + std::to_string(expected_) + " is nowhere";
+  const std::string what = "the segment starts at #" + std::to_string(segment.opening.first_seq) +
+                           ", but record #" + std::to_string(expected_) + " is missing";
   if (!begun || !may_be_lost(index, segment.identity)) {
     set_damage(segment.path, 0, what);
     return;
   }
-  report_.notes.push_back(segment.path + ": " + what + "; cut after Seq " +
+  report_.notes.push_back(segment.path + ": " + what + "; journal truncated after #" +
                           std::to_string(expected_ - 1));
   drop_from(index);
 }
 
-// A header that cannot be read: was it ever safe?
+// Handles a segment with an unreadable header. This is damage unless a reboot can explain it.
 void Recovery::unreadable_segment(std::size_t index) {
   const FoundSegment& segment = survey_.segments[index];
   const SegmentIdentity* near = nullptr;
@@ -253,19 +257,19 @@ void Recovery::unreadable_segment(std::size_t index) {
     if (survey_.segments[i].state != State::kActive) continue;
     if (near == nullptr || i < index) near = &survey_.segments[i].identity;
   }
-  // Without a neighbour the checkpoint tells the boot: segments went because it covers them.
+  // If there is no other segment, the earlier ones were removed because a checkpoint covers them,
+  // so use the boot ID of that checkpoint.
   const bool lost = near != nullptr
                         ? may_be_lost(index, *near)
                         : options_.durability == Durability::kProcess && report_.other_boot;
   if (lost) {
     report_.notes.push_back(segment.path +
-                            ": the header did not survive the reboot; the records "
-                            "from Seq " +
-                            std::to_string(expected_) + " on are lost");
+                            ": the segment header was lost in the reboot; records from #" +
+                            std::to_string(expected_) + " onwards are lost");
     drop_from(index);
     return;
   }
-  set_damage(segment.path, 0, "the segment's header is damaged");
+  set_damage(segment.path, 0, "the segment header is damaged");
 }
 
 void Recovery::drop_from(std::size_t index) {
@@ -274,12 +278,12 @@ void Recovery::drop_from(std::size_t index) {
     verdicts_[i].remove = true;
     report_.bytes_cut += survey_.segments[i].file_bytes;
     report_.notes.push_back(survey_.segments[i].path +
-                            ": dropped, since records before it are lost");
+                            ": segment discarded because earlier records are lost");
   }
 }
 
-// Of one that was mapped in this boot only what was published counts; the rest, up to 16 MiB, is
-// room.
+// For a mapped segment of this boot, reads only up to the published length. The remainder, up to 16
+// MiB, is unused.
 IoResult<std::string> Recovery::read_segment(const FoundSegment& segment) const {
   const bool bounded = segment.identity.kind == SegmentKind::kMapped &&
                        same_boot(segment.identity) && segment.published >= kSegmentHeaderBytes &&
@@ -292,7 +296,8 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
   auto file = read_segment(segment);
   if (!file) return io_error(file.error());
   if (segment.opening_inferred) {
-    report_.notes.push_back(segment.path + ": the opening block is bad; its first record was used");
+    report_.notes.push_back(
+        segment.path + ": the opening block is unreadable; reconstructed it from the first record");
   }
   SegmentScan scan(*file, segment.identity, segment.opening.first_seq, same_boot(segment.identity));
   const bool batches = segment.identity.kind == SegmentKind::kWritten;
@@ -313,7 +318,8 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
     verdicts_[index].last_seq = reached;
     last_batch_ = reached > report_.checkpoint_seq ? batch : std::string_view();
     if (step == SegmentScan::Step::kRecord) {
-      // The rest was abandoned; or carried over, and the disk may have it here only.
+      // The remaining records were abandoned or carried over to the next segment. Keep carried-over
+      // records, because this may be their only copy on disk.
       const bool may_count = segment.identity.durability == Durability::kDisk;
       verdicts_[index].keep = may_count ? file->find_last_not_of('\0') + 1 : at;
       return true;
@@ -328,6 +334,8 @@ tl::expected<bool, JournalError> Recovery::replay_segment(std::size_t index) {
   }
 }
 
+// Handles the end of a segment's readable records by recording damage or truncating the log if
+// necessary. Returns true if the replay continues with the next segment.
 bool Recovery::segment_ended(std::size_t index, Seq reached, bool torn, bool damaged,
                              std::uint64_t offset, std::uint64_t cut, const std::string& reason) {
   const FoundSegment& segment = survey_.segments[index];
@@ -336,39 +344,42 @@ bool Recovery::segment_ended(std::size_t index, Seq reached, bool torn, bool dam
                                  survey_.segments.end(),
                                  [](const FoundSegment& s) { return s.state == State::kBad; });
   if (limits_[index] != kNoLimit && reached >= limits_[index]) {
-    return true;  // what is wrong lies in an abandoned tail
+    return true;  // Any corruption is in the abandoned tail.
   }
   const bool clean = !torn && !damaged;
   if (clean && limits_[index] == kNoLimit) return true;
-  // An unreadable segment behind a clean end has the records that are missing: it is what to name.
+  // If a clean end is followed by an unreadable segment, the missing records are in that segment,
+  // so report that one instead.
   if (clean && index + 1 < survey_.segments.size() &&
       survey_.segments[index + 1].state == State::kBad) {
     return true;
   }
-  // Under process a power cut may take any of what was written since the boot, whole blocks too.
+  // With Durability::kProcess, power loss can destroy any data written since boot, including whole
+  // blocks.
   const bool may_cut =
       !damaged && (torn || !last) && (last || may_be_lost(index, segment.identity));
   if (!may_cut) {
     set_damage(segment.path, offset,
-               reason.empty() ? "it ends with Seq " + std::to_string(reached) +
-                                    ", but a later segment continues from Seq " +
-                                    std::to_string(limits_[index])
-                              : reason);
+               reason.empty()
+                   ? "the segment ends at #" + std::to_string(reached) +
+                         ", but a later segment continues from #" + std::to_string(limits_[index])
+                   : reason);
     return false;
   }
   report_.bytes_cut += cut;
-  report_.notes.push_back(segment.path + " at byte " + std::to_string(offset) + ": " +
-                          (reason.empty() ? "the rest did not survive the reboot" : reason) +
-                          "; cut after Seq " + std::to_string(reached));
+  report_.notes.push_back(
+      segment.path + " at byte " + std::to_string(offset) + ": " +
+      (reason.empty() ? "the rest of the segment was lost in the reboot" : reason) +
+      "; journal truncated after #" + std::to_string(reached));
   drop_from(index + 1);
   return false;
 }
 
 tl::expected<bool, JournalError> Recovery::take(const FoundSegment& segment, const Frame& frame,
                                                 std::uint64_t at) {
-  if (frame.seq < expected_) return true;  // in the checkpoint
+  if (frame.seq < expected_) return true;  // Covered by the checkpoint.
   if (frame.seq >= stop_before_) {
-    set_damage(segment.path, at, "the record does not fit the state");
+    set_damage(segment.path, at, "the record is inconsistent with the state");
     return false;
   }
   auto record = decoder_.decode(frame.seq, frame.type, frame.payload);

@@ -21,7 +21,7 @@ class Exporter {
 
   tl::expected<Exported, std::string> run(const Tree& tree,
                                           std::span<const LiveConnection> connections) {
-    put(options_.descriptors, "the descriptors");
+    put(options_.descriptors, "the global data");
     put_global_quotas();
     const auto is_own = [this](const LiveConnection& one) {
       return one.ring == options_.store_domid;
@@ -38,7 +38,7 @@ class Exporter {
       if (const Node* node = tree.find(name)) put_node(name, *node);
     }
     put_domains();
-    put(wire::End{}, "the end");
+    put(wire::End{}, "the end marker");
     if (failed_) return tl::unexpected(*failed_);
     return std::move(out_);
   }
@@ -49,7 +49,7 @@ class Exporter {
   template <typename Record>
   void put(const Record& record, std::string_view what) {
     if (failed_ || writer_.put(record)) return;
-    failed_ = protocol::escaped(what) + " does not fit a record of a state stream";
+    failed_ = protocol::escaped(what) + " does not fit in a state stream record";
   }
 
   void put_global_quotas() {
@@ -61,7 +61,7 @@ class Exporter {
         out_.losses.push_back({.kind = Loss::Kind::kGlobalQuota, .name = name, .number = value});
       }
     }
-    put(wire::GlobalQuota{.domain = quotas, .global = {}}, "the global quotas");
+    put(wire::GlobalQuota{.domain = quotas, .global = {}}, "the list of global quotas");
   }
 
   void put_own_ring() {
@@ -110,7 +110,7 @@ class Exporter {
       const std::string& path = watch->path;
       wire::Watch record{.connection = last_id_, .path = path, .token = watch->token};
       if (watch->relative && path.starts_with(base)) record.path.remove_prefix(base.size());
-      // No path has so many components.
+      // No path has kUnlimitedDepth components, so a depth at least that large means unlimited.
       if (watch->depth && *watch->depth < wire::kUnlimitedDepth) {
         if (!is_old() && options_.watch_depths) {
           record.depth = static_cast<std::uint16_t>(*watch->depth);
@@ -128,7 +128,8 @@ class Exporter {
     }
   }
 
-  /// Connections that only the state knows: of sockets whose process is gone.
+  /// Reports as lost the watches of connections that are in the state but are not exported, such as
+  /// sockets whose daemon process has exited.
   void lose_other_watches() {
     for (const auto& [id, session] : system_.connections) {
       if (carried_.contains(id)) continue;
@@ -161,7 +162,8 @@ class Exporter {
   void put_domains() {
     for (const auto& [domid, domain] : system_.domains) {
       const bool has_settings = domain.features.has_value() || !domain.quotas.empty();
-      // xenstored ends itself over a domain that neither a ring nor a node made known (H10).
+      // C xenstored aborts on a domain record unless a ring or a node has declared the domain
+      // (H10).
       if (!named_.contains(domid)) {
         if (has_settings) out_.losses.push_back({.kind = Loss::Kind::kDomain, .domid = domid});
         continue;
@@ -182,7 +184,7 @@ class Exporter {
                        .features = domain.features.value_or(options_.offered_features) &
                                    options_.known_features,
                        .quotas = quotas},
-          "domain " + std::to_string(domid));
+          "dom" + std::to_string(domid));
       ++out_.domains;
     }
   }
@@ -193,8 +195,8 @@ class Exporter {
   wire::StreamWriter writer_;
   std::optional<std::string> failed_;
   std::uint32_t last_id_ = 0;
-  std::set<ConnectionId> carried_;  ///< their watches are in the stream
-  std::set<DomId> named_;           ///< by a ring, or as the owner of a node
+  std::set<ConnectionId> carried_;  ///< Connections whose watches are in the stream.
+  std::set<DomId> named_;           ///< Domains that have a ring or own a node.
   std::vector<wire::NodePerm> perms_;
 };
 

@@ -29,7 +29,8 @@ std::optional<std::string> RateLimiter::line(std::uint64_t key, Clock::time_poin
   const auto swallowed = admit(key, now);
   if (!swallowed) return std::nullopt;
   if (*swallowed == 0) return std::string(sentence);
-  return fmt::format("{} ({} such lines left out)", sentence, *swallowed);
+  return fmt::format("{} ({} similar {} suppressed)", sentence, *swallowed,
+                     *swallowed == 1 ? "message" : "messages");
 }
 
 void RateLimiter::forget(std::uint64_t key) { budgets_.erase(key); }
@@ -42,7 +43,7 @@ RateLimiter::Budget& RateLimiter::budget_of(std::uint64_t key, Clock::time_point
 }
 
 void RateLimiter::drop_idle(Clock::time_point now) {
-  // A full table is looked through once per interval at most: a flood of new keys stays O(1) each.
+  // Scan a full table at most once per interval, so that a flood of new keys costs O(1) per key.
   if (now - last_drop_ < options_.interval && last_drop_ != Clock::time_point{}) return;
   last_drop_ = now;
   std::erase_if(budgets_, [&](const auto& entry) {

@@ -168,8 +168,8 @@ TEST_F(From422, Bug_H10_AQuotaThatNobodySetIsWhatIsConfigured) {
   EXPECT_EQ(quota(dom0, {"3", "watches"}), "7") << "this one was set";
   const std::string file = dir_.path() + "/exported";
   support::Command command;
-  command.argv = {support::required_env("VXS_BUILD_DIR") + "/tools/vxs", "export", "--version", "1",
-                  file};
+  command.argv = {support::required_env("VXS_BUILD_DIR") + "/tools/vxs", "export",
+                  "--stream-version", "1", file};
   command.env = {{"XENSTORED_RUNDIR", dir_.path()}};
   command.output = dir_.path() + "/losses";
   EXPECT_EQ(support::ChildProcess(command).wait(30s), 0);
@@ -178,7 +178,7 @@ TEST_F(From422, Bug_H10_AQuotaThatNobodySetIsWhatIsConfigured) {
   for (std::string line; std::getline(losses, line);) {
     if (line.find("quota") != std::string::npos) lines.push_back(line);
   }
-  EXPECT_THAT(lines, ElementsAre(HasSubstr("domain 3: the quota watches = 7")));
+  EXPECT_THAT(lines, ElementsAre(HasSubstr("dom3: the quota watches = 7")));
 }
 
 // --- to the C daemon ---------------------------------------------------------
@@ -241,7 +241,7 @@ TEST_F(ToVersion2, J28_H11_FeaturesAndQuotasComeBackAndAWatchWithADepthEndsNobod
   EXPECT_THAT(dom0.drain(20ms), ElementsAre(Event{"/tool/a", "t"}, Event{"/tool/a", "any"}));
   EXPECT_EQ(watch(four, {"a", "t", "1"}), "EINVAL");
   EXPECT_EQ(quota(dom0, {"watches"}), "50");
-  EXPECT_TRUE(says("stream version 2: "));
+  EXPECT_TRUE(says("stream version 2 ("));
 }
 
 }  // namespace
