@@ -1,4 +1,5 @@
-// vxs: read the history and the state of vxenstored. See tools/man/vxs.1.
+// Entry point of vxs, the tool that inspects the state and history of vxenstored. See
+// tools/man/vxs.1.
 #include <csignal>
 #include <exception>
 #include <iostream>
@@ -38,11 +39,11 @@ int main(int argc, char** argv) {
     if (!options) return exit_code;
     Output out(options->common.colour);
     if (!options->common.no_pager && uses_pager(options->command)) out.start_pager();
-    std::signal(SIGPIPE, SIG_IGN);  // a reader that is gone shows as a failed write
+    std::signal(SIGPIPE, SIG_IGN);  // Report a closed pipe as a failed write.
     Context context{options->common, out};
     exit_code =
         std::visit([&](const auto& command) { return run(context, command); }, options->command);
-    // The usage line does not help a program that reads JSON, or with an invalid configuration.
+    // Omit the usage line for JSON consumers and for errors in the configuration file.
     if (exit_code == kExitUsage && !context.json() && locate(context.common)) {
       std::cerr << options->usage;
     }

@@ -1,4 +1,4 @@
-// vxs metrics
+// `vxs metrics`: exports Prometheus metrics to standard output, to a file or over HTTP.
 #include <fmt/format.h>
 
 #include <filesystem>
@@ -15,8 +15,8 @@
 namespace vxs::tools {
 namespace {
 
-/// Everybody may read the file. It is written under another name first, so that nobody reads a part
-/// of it; node_exporter passes over names that do not end in ".prom".
+/// Atomically replaces `path` with a world-readable file that contains `text`. node_exporter
+/// ignores the temporary file because its name does not end in ".prom".
 store::IoResult<void> replace_file(const std::string& path, std::string_view text) {
   using std::filesystem::perms;
   const auto env = store::make_posix_env();

@@ -22,7 +22,7 @@ namespace {
 
 namespace reader = store::reader;
 
-/// Prometheus waits for ten seconds if nobody told it otherwise.
+/// Just below Prometheus's default scrape timeout of ten seconds.
 constexpr unsigned kPatienceSeconds = 9;
 constexpr int kClientSeconds = 10;
 constexpr int kMaxRequestBytes = 8192;
@@ -47,6 +47,8 @@ std::optional<Address> parse_address(std::string_view text) {
   return Address{.host = std::string(host), .port = *port};
 }
 
+// Runs in the child: writes the result of `render` to `pipe` and exits. SIGALRM terminates the
+// child if this takes too long.
 [[noreturn]] void write_and_end(int pipe, const std::function<std::string()>& text) {
   ::alarm(kPatienceSeconds);
   const std::string all = text();
@@ -59,7 +61,7 @@ std::optional<Address> parse_address(std::string_view text) {
   ::_exit(0);
 }
 
-/// What `text` returns in a child; "" if that did not end in time.
+/// Calls `render` in a child process and returns the result, or "" if the child fails or times out.
 std::string in_child(const std::function<std::string()>& text) {
   std::array<int, 2> ends{};
   if (::pipe(ends.data()) != 0) return {};
@@ -113,7 +115,7 @@ reader::ReadResult<void> serve_metrics(const std::string& address,
   evhttp_set_timeout(http.get(), kClientSeconds);
   evhttp_set_max_headers_size(http.get(), kMaxRequestBytes);
   evhttp_set_max_body_size(http.get(), kMaxRequestBytes);
-  // libevent takes what it passes on as changeable.
+  // libevent's callback argument is a non-const pointer; the callback does not modify it.
   evhttp_set_cb(http.get(), "/metrics", answer, const_cast<std::function<std::string()>*>(&text));
   event_base_dispatch(base.get());
   return reader::unreadable("the metrics server stopped unexpectedly");

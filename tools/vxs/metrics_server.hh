@@ -8,10 +8,12 @@
 
 namespace vxs::tools {
 
-/// Answers GET /metrics at `address` ("127.0.0.1:9817", "[::1]:9817") with what `text` returns,
-/// until a signal ends the process. `text` runs in a process of its own, so that a daemon that
-/// hangs leaves nothing behind here. The process must have no other thread, because it forks.
-/// Errors: kUsage, it is no such address; kUnreadable, nobody can listen there.
+/// Serves GET /metrics on `address` ("127.0.0.1:9817" or "[::1]:9817") until a signal terminates
+/// the process. The response body is the result of `render`, which runs in a child process for each
+/// request, so that a hung daemon cannot leak threads or descriptors in the server. The calling
+/// process must be single-threaded because this function forks.
+///
+/// Errors: kUsage if `address` is invalid; kUnreadable if the server cannot listen on it.
 [[nodiscard]] store::reader::ReadResult<void> serve_metrics(
     const std::string& address, const std::function<std::string()>& text);
 

@@ -22,7 +22,7 @@ namespace {
 
 using Labels = std::vector<std::pair<std::string_view, std::string_view>>;
 
-/// A number that the daemon says under `key` of its status.
+/// A metric whose value is copied from the line `key` of the daemon's status.
 struct Told {
   std::string_view key, metric, help;
 };
@@ -75,7 +75,7 @@ std::string quoted(std::string_view value) {
 
 class Text {
  public:
-  /// Samples of this metric follow.
+  /// Starts a metric. Subsequent calls to add() append its samples.
   void begin(std::string_view metric, std::string_view type, std::string_view help) {
     name_ = fmt::format("vxenstored_{}", metric);
     text_ += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name_, help, type);
@@ -101,7 +101,8 @@ class Text {
 };
 
 void add_process(Text& text, std::string_view pid) {
-  // "pid (name) state …": the name may hold anything. Processor time is fields 14 and 15.
+  // The format is "pid (comm) state ...", where comm may contain any character. Fields 14 and 15
+  // are the user and system CPU time.
   const std::string stat = store::read_text(fmt::format("/proc/{}/stat", pid)).value_or("");
   std::istringstream fields(stat.substr(stat.rfind(')') + 1));
   std::string skipped;
@@ -179,8 +180,9 @@ void add_daemon(Text& text, const Survey& survey, const DaemonStatus& daemon) {
   add_history(text, survey, daemon);
 }
 
-/// Only of domains that were stopped, so that a thousand well-behaved ones cost nothing. A time
-/// says so from the first event on, where the increase of a counter that begins at 1 would not.
+/// Exports only the domains that have exceeded a quota, so that well-behaved domains add no time
+/// series. The timestamp is needed to detect the first occurrence, because increase() does not
+/// register a counter that first appears with the value 1.
 void add_stopped(Text& text, const Survey& survey) {
   const auto each = [&](const auto& number_of) {
     for (const StoppedDomain& domain : survey.stopped) {

@@ -1,4 +1,4 @@
-// What Prometheus is told of a store, in its text format.
+// Formats the health of a store in the Prometheus text exposition format.
 #pragma once
 
 #include <string>
@@ -7,8 +7,8 @@
 
 namespace vxs::tools {
 
-/// All metrics, in ASCII. tools/monitoring has alerts and a dashboard made of them; the manual page
-/// says what they are.
+/// Returns all metrics as ASCII text. The manual page describes them, and tools/monitoring contains
+/// alert rules and a dashboard that use them.
 [[nodiscard]] std::string metrics_text(const Survey& survey);
 
 }  // namespace vxs::tools

@@ -13,15 +13,15 @@
 
 #include "daemon/host/process/descriptor.hh"
 
-extern "C" {  // the header has no guard for C++
+extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
 }
 
 namespace vxs::tools {
 namespace {
 
-/// libxenstore looks for the daemon there, as long as this lives: what comes later in this program
-/// may be about another daemon.
+/// Points libxenstore at `socket` for the lifetime of this object. The previous value is restored
+/// because later code may need to connect to a different daemon.
 class SocketInEnvironment {
  public:
   explicit SocketInEnvironment(const std::string& socket) {
@@ -43,7 +43,7 @@ std::string connect_error(const std::string& socket, int error) {
   return fmt::format("cannot connect to {}: {}", socket, std::strerror(error));
 }
 
-/// The errno of connecting to `socket`, or 0 on success.
+/// Returns the errno of connecting to `socket`, or 0 on success.
 int probe_socket(const std::string& socket) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
@@ -69,7 +69,8 @@ tl::expected<StoreHandle, std::string> open_store(const std::string& socket) {
   if (auto denied = connect_denied(socket)) return tl::make_unexpected(*std::move(denied));
   const SocketInEnvironment environment(socket);
   struct stat info {};
-  // Without a socket libxenstore would try the kernel's device, which is another store.
+  // If the socket is missing, libxenstore would fall back to the kernel's xenbus device, which may
+  // lead to a different store.
   StoreHandle handle(stat(socket.c_str(), &info) == 0 ? xs_open(0) : nullptr);
   if (handle) return handle;
   // xs_open() falls back to the kernel's device, so its errno does not describe the socket.

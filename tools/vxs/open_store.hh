@@ -1,4 +1,4 @@
-// A connection to the running daemon, by libxenstore.
+// Connects to the running daemon through libxenstore.
 #pragma once
 
 #include <cstdlib>
@@ -17,20 +17,21 @@ struct CloseStore {
 };
 using StoreHandle = std::unique_ptr<xs_handle, CloseStore>;
 
-/// What libxenstore returns is to be freed.
+/// Deleter for the buffers that libxenstore allocates with malloc().
 struct FreeMemory {
   void operator()(void* memory) const noexcept { std::free(memory); }
 };
 template <typename T>
 using Freed = std::unique_ptr<T, FreeMemory>;
 
-/// An error message if the file permissions do not allow this user to connect to `socket`.
+/// Returns an error message if the file permissions do not allow this user to connect to `socket`.
 [[nodiscard]] std::optional<std::string> connect_denied(const std::string& socket);
 
-/// Connects to the daemon at `socket`. Error: a sentence that says why there is no connection.
+/// Connects to the daemon at `socket`, or returns an error message. Not thread-safe: it temporarily
+/// sets XENSTORED_PATH in the environment.
 [[nodiscard]] tl::expected<StoreHandle, std::string> open_store(const std::string& socket);
 
-/// A node's value; nothing if there is no such node. Error: a sentence.
+/// Returns the value of a node, nullopt if the node does not exist, or an error message.
 [[nodiscard]] tl::expected<std::optional<std::string>, std::string> read_node(
     xs_handle* store, const std::string& path);
 

@@ -15,7 +15,7 @@ namespace {
 
 /// Expands "8080", ":8080" and "localhost:8080" to "127.0.0.1:8080".
 std::string with_loopback_host(std::string address) {
-  const std::size_t port = address.rfind(':') + 1;  // 0 without a colon
+  const std::size_t port = address.rfind(':') + 1;  // 0 if there is no colon
   const std::string host = address.substr(0, port);
   const bool has_port =
       port < address.size() && address.find_first_not_of("0123456789", port) == std::string::npos;
@@ -49,7 +49,8 @@ void add_common(CLI::App& app, CommonOptions& common, std::string& colour) {
   app.add_flag("--no-pager", common.no_pager, "Do not use a pager ($VXS_PAGER, $PAGER or less)");
 }
 
-/// Options live here while CLI11 parses; only those of the subcommand that was given are returned.
+/// Storage that CLI11 fills in while parsing. Only the options of the selected subcommand are
+/// returned to the caller.
 struct Parsed {
   Options options;
   std::string colour = "auto";
@@ -323,7 +324,7 @@ void add_pin(CLI::App& app, Parsed& parsed) {
       "  vxs pin rm before-upgrade");
 }
 
-/// Of what only the daemon may do to the history.
+/// Adds the commands that modify the history. The daemon executes them on behalf of vxs.
 void add_orders(CLI::App& app, Parsed& parsed) {
   add_pin(app, parsed);
 
@@ -511,7 +512,7 @@ void add_stream_commands(CLI::App& app, Parsed& parsed) {
       "  zcat state.dump.gz | vxs import -");
 }
 
-/// All that follows is for vxenstored-replicate.
+/// Adds `vxs fleet`, which passes its remaining arguments to vxenstored-replicate.
 void add_fleet(CLI::App& app, Parsed& parsed) {
   CLI::App* fleet = app.add_subcommand(
       "fleet",

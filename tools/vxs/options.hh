@@ -1,4 +1,7 @@
-// The command line of vxs as values.
+// The parsed command line of vxs: the global options, and one struct for each subcommand.
+//
+// An empty string means that the option was not given. Revisions, VMs and paths are stored as the
+// user typed them, and each command resolves them.
 #pragma once
 
 #include <cstdint>
@@ -13,23 +16,23 @@
 namespace vxs::tools {
 
 struct CommonOptions {
-  std::string state_dir;   ///< --state-dir, "" when not given
-  std::string config;      ///< --config, "" when not given
-  std::string repository;  ///< --repository, "" when not given
+  std::string state_dir;   ///< --state-dir
+  std::string config;      ///< --config
+  std::string repository;  ///< --repository
   ColourMode colour = ColourMode::kAuto;
   bool json = false;
   bool no_pager = false;
 };
 
 struct LogOptions {
-  std::vector<std::string> paths;  ///< none: everything
+  std::vector<std::string> paths;  ///< the FILTER operands; empty selects all changes
   bool patch = false, follow = false, commits = false;
   std::string since, until;
-  std::string domain, vm;     ///< VMs; "": all
-  std::string by, op, value;  ///< "": any
+  std::string domain, vm;     ///< select changes made by `domain`, or related to `vm`
+  std::string by, op, value;  ///< filter by author, operation and new value
   std::uint64_t limit = 0;    ///< 0: no limit
-  std::string pin;            ///< what this pin keeps; "": all
-  std::string grep;           ///< a POSIX extended regular expression; "": any
+  std::string pin;            ///< select only the changes that this pin retains
+  std::string grep;           ///< a POSIX extended regular expression
   bool ignore_case = false, reverse = false, oneline = false;
 };
 struct ShowOptions {
@@ -37,74 +40,74 @@ struct ShowOptions {
 };
 struct AtOptions {
   std::string moment, path;
-  bool list = false;  ///< ls, else read
+  bool list = false;  ///< true for `ls`, false for `read`
   bool raw = false;
-  bool permissions = false;  ///< ls: print them too
-  std::uint64_t depth = 0;   ///< ls: so many levels below the path; 0: all
+  bool permissions = false;  ///< ls: also print the permissions
+  std::uint64_t depth = 0;   ///< ls: maximum number of levels below the path; 0: no limit
 };
 struct DiffOptions {
   std::string from, to, path;
-  bool starts = false;  ///< `from` and `to` are VMs whose starts are compared
+  bool starts = false;  ///< `from` and `to` name VMs whose starts are compared
 };
 struct BlameOptions {
   std::string path;
 };
 struct ConflictsOptions {
   std::string since;
-  std::string domain;  ///< a VM; "": all
+  std::string domain;  ///< a VM; default: all domains
 };
 struct PathOptions {
   std::string path, moment;
 };
 struct StatusOptions {
-  bool all = false;  ///< everything that is known, however long
+  bool all = false;  ///< print every problem and every status field
 };
 struct MetricsOptions {
-  std::string output;  ///< a file; "": standard output
-  std::string listen;  ///< an address to serve at; "": none
+  std::string output;  ///< file to replace; default: standard output
+  std::string listen;  ///< address on which to serve HTTP
 };
 struct QuotaOptions {
-  std::string domain;  ///< a VM; "": all of them
+  std::string domain;  ///< a VM; default: all domains
 };
 struct FsckOptions {
-  std::string journal_dir;  ///< "": as the daemon has it
+  std::string journal_dir;  ///< default: the daemon's journal
 };
 
 struct ExportOptions {
   std::string file;
-  std::string journal_dir;  ///< "": as the daemon has it
+  std::string journal_dir;  ///< default: the daemon's journal
   unsigned version = 2;
 };
 struct ImportOptions {
   std::string file;
-  std::string journal_dir;  ///< "": as the daemon has it
+  std::string journal_dir;  ///< default: the daemon's journal
 };
 
 struct FleetOptions {
-  std::vector<std::string> arguments;  ///< for vxenstored-replicate fleet
+  std::vector<std::string> arguments;  ///< passed to `vxenstored-replicate fleet`
 };
 
 struct WhyOptions {
   std::string vm;
-  std::vector<std::string> device;  ///< "vif 0" in one word or two; none: all
+  std::vector<std::string> device;  ///< one or two words ("vif0", "vif 0"); default: all devices
 };
 
 struct RetentionOptions {};
 struct PinOptions {
-  std::string name, moment;  ///< moment "": now
+  std::string name, moment;  ///< the default revision is HEAD
   bool remove = false;
 };
 struct PinsOptions {};
 struct RedactOptions {
-  std::optional<std::string> path;  ///< or a pattern
-  bool history = false;             ///< always: says that the old commits go
+  std::optional<std::string> path;  ///< a path or a glob pattern
+  bool history = false;             ///< mandatory flag that confirms the rewrite
 };
 
 struct LivesOptions {
-  std::string vm;  ///< "": all of them
+  std::string vm;  ///< default: all VMs
   std::string since;
   std::uint64_t limit = 0;  ///< 0: no limit
-  bool left = false;        ///< only those that left nodes
+  bool left = false;        ///< list only VMs with orphaned nodes
 };
 
 struct RestoreOptions {
@@ -113,10 +116,10 @@ struct RestoreOptions {
 };
 struct WaitOptions {
   std::string condition;
-  std::string timeout;  ///< "10s"; "": none
+  std::string timeout;  ///< a duration such as "10s"; default: no timeout
 };
 struct TopOptions {
-  std::string by = "client";  ///< or "path"
+  std::string by = "client";  ///< "client" or "path"
   std::string since, until;
   std::uint64_t limit = 20;  ///< 0: no limit
 };
@@ -125,12 +128,12 @@ struct WatchesOptions {
   std::string path;
 };
 struct ReportOptions {
-  std::string vm;     ///< "": none in particular
-  std::string since;  ///< "": the newest commits
+  std::string vm;     ///< VM to diagnose, if any
+  std::string since;  ///< default: the most recent commits
   bool values = false;
 };
 struct WebOptions {
-  std::string listen;  ///< "": a socket in the daemon's run directory
+  std::string listen;  ///< default: a socket in the daemon's run directory
 };
 
 using CommandOptions =
@@ -143,11 +146,11 @@ using CommandOptions =
 struct Options {
   CommonOptions common;
   CommandOptions command;
-  std::string usage;  ///< the lines to print after a usage error
+  std::string usage;  ///< text to print after a usage error
 };
 
-/// Parses the command line. When there is nothing to run (--help, --version, an error, which it
-/// prints) it returns nothing and the exit code in `exit_code`.
+/// Parses the command line. If there is no command to run (--help, --version or a usage error),
+/// prints the appropriate text, sets `exit_code` and returns nullopt.
 [[nodiscard]] std::optional<Options> parse_command_line(int argc, const char* const* argv,
                                                         int& exit_code);
 

@@ -13,9 +13,9 @@ namespace vxs::tools {
 namespace {
 
 constexpr std::size_t kBufferBytes = 64 << 10;
-/// Output that does not fill a buffer is shown after this time at the latest.
+/// end_of_item() flushes the buffer if this much time has passed since the last flush.
 constexpr std::chrono::milliseconds kFlushInterval{50};
-/// The two characters outside ASCII that commit subjects have: an arrow and an ellipsis.
+/// The only non-ASCII characters that are not escaped: the arrow and ellipsis of commit subjects.
 constexpr std::array<std::string_view, 2> kOurs{"\xe2\x86\x92", "\xe2\x80\xa6"};
 
 std::string_view sequence(Colour colour) {
@@ -120,7 +120,8 @@ void Line::write(Colour colour, std::string_view text) {
   if (out_.width() == 0) return out_.write(colour, text);
   const std::string shown = printable(text);
   const auto begins = [](char c) { return (static_cast<unsigned char>(c) & 0xc0) != 0x80; };
-  std::size_t end = 0;  // of what fits, and of what fits beside an ellipsis
+  // `end` is the number of bytes that fit. `ellipsis_start` leaves one column for an ellipsis.
+  std::size_t end = 0;
   std::size_t short_end = 0;
   std::size_t columns = 0;
   for (; end < shown.size(); ++end) {

@@ -1,8 +1,9 @@
-// Standard output of vxs: coloured on a terminal, never a raw control byte from a guest.
+// Buffered standard output for vxs, with optional colours and protection against terminal escape
+// sequences in guest-controlled data.
 //
-// Every byte goes through one filter that lets through printable ASCII, newline, tab and the arrow
-// and ellipsis of commit subjects; anything else is printed as \xNN. Colours are the only escape
-// sequences, and only this class writes them. write_raw() is the one way around (--raw).
+// Only printable ASCII, newline, tab, and the arrow and ellipsis used in commit subjects are
+// written unchanged. Every other byte is printed as \xNN. The only escape sequences in the output
+// are the colour codes that Output adds itself. write_raw(), used for --raw, bypasses the escaping.
 #pragma once
 
 #include <unistd.h>
@@ -31,9 +32,10 @@ enum class Colour : std::uint8_t {
 };
 enum class ColourMode : std::uint8_t { kAuto, kAlways, kNever };
 
+/// Writes escaped text to a file descriptor, which it does not own. Not thread-safe.
 class Output {
  public:
-  /// Colours: kAuto means on a terminal unless NO_COLOR is set.
+  /// With ColourMode::kAuto, colours are enabled if `fd` is a terminal and NO_COLOR is not set.
   explicit Output(ColourMode mode, int fd = STDOUT_FILENO);
   ~Output();
   Output(const Output&) = delete;
@@ -53,18 +55,19 @@ class Output {
 
   void write(std::string_view text);
   void write(Colour colour, std::string_view text);
-  /// The bytes as they are.
+  /// Writes `bytes` without escaping them.
   void write_raw(std::string_view bytes);
-  /// One piece of output is complete: it becomes visible now if somebody may be waiting for it.
+  /// Marks the end of an item, such as a log entry. Flushes the buffer if it has not been flushed
+  /// recently, so that a slow command shows its output promptly.
   void end_of_item();
   void flush();
-  /// True if a person reads along.
   [[nodiscard]] bool is_terminal() const noexcept { return is_terminal_; }
-  /// The columns of the terminal; 0: there is none, or nobody knows.
+  /// Returns the terminal's width in columns, or 0 if it is unknown or this is not a terminal.
   [[nodiscard]] std::size_t width() const noexcept { return width_; }
-  /// False once the reader is gone; a command then stops quietly.
+  /// Returns false after a write has failed, typically because the reader closed the pipe. Commands
+  /// should then stop without reporting an error.
   [[nodiscard]] bool open() const noexcept { return error_ == 0; }
-  /// The errno of the write that failed, or 0.
+  /// Returns the errno of the failed write, or 0.
   [[nodiscard]] int error() const noexcept { return error_; }
 
  private:
@@ -79,7 +82,8 @@ class Output {
   std::chrono::steady_clock::time_point last_flush_;
 };
 
-/// Writes pieces of one line, and cuts it at the right edge of the terminal.
+/// Writes one line in several parts, and truncates it with an ellipsis at the terminal's width. The
+/// caller writes the newline.
 class Line {
  public:
   explicit Line(Output& out) : out_(out), left_(out.width()) {}
@@ -87,10 +91,10 @@ class Line {
 
  private:
   Output& out_;
-  std::size_t left_;  ///< columns; 0 where out_ has no width, or when the line is full
+  std::size_t left_;  ///< 0 if the line is full or `out_` has no width
 };
 
-/// The filter of Output for other places (error messages on stderr).
+/// Escapes `text` as Output::write() does. Use it for other streams, such as standard error.
 [[nodiscard]] std::string printable(std::string_view text);
 
 /// Returns "1 node" or "2 nodes". `plural` defaults to `noun` + "s".

@@ -1,4 +1,4 @@
-// vxs path
+// `vxs path`: prints the location of a node in the Git repository.
 #include "store/history_reader/path_trace.hh"
 
 #include "store/history_reader/main_line.hh"

@@ -12,7 +12,7 @@
 namespace vxs::tools {
 namespace {
 
-/// The part of `message` that reports EACCES or EPERM, or an empty view.
+/// Returns the part of `message` that reports EACCES or EPERM, or an empty view.
 std::string_view find_denial(std::string_view message) {
   for (const int error : std::array{EACCES, EPERM}) {
     const std::string text = fmt::format(": {}", std::strerror(error));

@@ -14,7 +14,8 @@ namespace vxs::tools {
 /// Rewords EACCES and EPERM as "permission denied; run as root", unless this process is root.
 [[nodiscard]] std::string with_permission_hint(std::string message);
 
-/// An error message if `path` may not be read. Other failures, such as a missing file, are ignored.
+/// Returns an error message if this user lacks permission to read `path`. Other failures, such as a
+/// missing file, are ignored.
 [[nodiscard]] std::optional<std::string> read_denied(const std::string& path);
 
 }  // namespace vxs::tools

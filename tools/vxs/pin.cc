@@ -1,4 +1,4 @@
-// vxs pin add, list and rm
+// `vxs pin add`, `vxs pin list` and `vxs pin rm`: manage named revisions that do not expire.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -14,6 +14,7 @@
 namespace vxs::tools {
 namespace {
 
+// Asks the daemon to execute a history command. Returns the exit code.
 int obey(const Location& location, const std::vector<std::string>& words) {
   const auto done = order_of_daemon(location, words, [](auto, auto) {});
   if (done) return kExitOk;

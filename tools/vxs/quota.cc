@@ -1,4 +1,4 @@
-// vxs quota
+// `vxs quota`: shows the resource usage and quotas of each domain.
 #include <fmt/format.h>
 
 #include <charconv>
@@ -17,7 +17,7 @@
 namespace vxs::tools {
 namespace {
 
-/// What to do about a resource, if anything.
+/// Returns advice if the domain exceeded the quota or reached 90% of it, otherwise "".
 std::string advice(const std::string& label, const Resource& resource) {
   if (resource.limit == 0) return {};
   const std::uint64_t suggested = resource.limit * 2;
@@ -87,7 +87,8 @@ void write_table(Output& out, const DomainUse& domain, const std::string& name) 
     out.write("  " + printable(sentence) + "\n");
 }
 
-/// Only history knows names; a number needs none.
+/// Resolves a VM argument to a domid. Names are looked up in the history; a numeric domid works
+/// without a history.
 reader::ReadResult<DomId> find_domid(const Context& context, const std::string& text) {
   DomId domid = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), domid);

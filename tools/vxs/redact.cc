@@ -1,4 +1,4 @@
-// vxs redact
+// `vxs redact`: asks the daemon to remove secret values from the history.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -23,7 +23,8 @@ constexpr const char* kAfterwards =
     "The live store, its journal and its checkpoints still contain the current values:\n"
     "change any secret that was exposed.\n";
 
-/// A pattern stays as it is; the daemon judges it.
+/// Converts the argument to a redaction pattern. A glob is passed on unchanged, and the daemon
+/// validates it.
 reader::ReadResult<std::string> pattern_of(const Context& context, const std::string& text) {
   if (text.find('*') != std::string::npos) return text;
   if (text.find(':') == std::string::npos) return canonical_path(text);
@@ -34,6 +35,7 @@ reader::ReadResult<std::string> pattern_of(const Context& context, const std::st
   return find_place(*repository, *head, text).map([](const Place& place) { return place.path; });
 }
 
+// Prints the progress in steps of 10%. `last_tenths` holds the step that was printed last.
 void show_progress(std::uint64_t done, std::uint64_t all, std::uint64_t& shown) {
   const std::uint64_t tenths = 10 * done / std::max<std::uint64_t>(1, all);
   if (std::exchange(shown, tenths) == tenths) return;

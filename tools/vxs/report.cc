@@ -1,4 +1,4 @@
-// vxs report
+// `vxs report`: collects diagnostics for a bug report, with secrets masked.
 #include <fmt/format.h>
 #include <sys/utsname.h>
 
@@ -59,7 +59,7 @@ std::vector<std::pair<std::string, std::string>> about() {
           {"boot", running_boot()}};
 }
 
-/// Converts the labelled strings of about() to the fields of a "report_host" object.
+/// Converts the labelled strings of host_details() to the fields of a "report_host" object.
 Json host_json(const Json& labelled) {
   const auto field = [&](const char* label) {
     const std::string text = labelled.at(label);
@@ -70,8 +70,8 @@ Json host_json(const Json& labelled) {
           {"xen_version", field("xen")},   {"boot_id", field("boot")}};
 }
 
-/// Whether a node's value says how drivers and toolstacks get on, and nothing that is anybody's
-/// business.
+/// Returns true if the node's value only describes the interaction of drivers and the toolstack,
+/// and so contains no private data.
 bool is_harmless(std::string_view path) {
   constexpr std::array<std::string_view, 11> kNames{
       "state",       "online",  "hotplug-status", "hotplug-error", "error",   "frontend",
@@ -159,7 +159,8 @@ class Report {
     }
   }
 
-  /// "write /local/domain/5/data/password …" for a Request: line.
+  /// Returns a Request trailer with its value replaced by "(hidden)", unless the value may be
+  /// shown.
   [[nodiscard]] std::string without_value(const std::string& request) const {
     std::string_view rest = request;
     const std::string_view op = reader::take_word(rest);
@@ -192,7 +193,7 @@ class Report {
 
   Context& context_;
   const ReportOptions& options_;
-  /// The history has these values if it was written with `redact-secrets` off.
+  /// The history contains these secrets if it was written with `redact-secrets` disabled.
   const store::Redaction secrets_{
       std::vector<std::string>(config::kSecrets.begin(), config::kSecrets.end())};
   bool is_first_ = true;

@@ -1,4 +1,4 @@
-// vxs restore
+// `vxs restore`: restores a subtree from the history to the running store in one transaction.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -28,7 +28,7 @@
 #include "tools/vxs/state_place.hh"
 #include "tools/vxs/writers_since.hh"
 
-extern "C" {  // the header has no guard for C++
+extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
 }
 
@@ -37,19 +37,19 @@ namespace {
 
 using Perms = std::vector<protocol::PermEntry>;
 
-/// A node as it is.
+/// A node in the running store or in the latest commit.
 struct NewNode {
-  std::optional<std::string> value;  ///< nothing: history does not have it
-  Perms perms;                       ///< as the protocol shows them
+  std::optional<std::string> value;  ///< nullopt if the value is not in the history
+  Perms perms;                       ///< without incarnations, as in the wire protocol
 };
 
-/// A node as it was.
+/// A node at the revision that is being restored.
 struct OldNode {
   std::string path, value;
-  bool has_value = true;          ///< history has it
-  Perms shown;                    ///< its permissions as the protocol shows them
-  Perms perms;                    ///< without those of domains that are gone
-  std::optional<NewNode> newest;  ///< as the newest commit has it
+  bool has_value = true;          ///< false if the value is not in the history
+  Perms shown;                    ///< the original permissions, without incarnations
+  Perms perms;                    ///< the permissions to restore, which exclude destroyed domains
+  std::optional<NewNode> newest;  ///< the same node in the latest commit, if it exists
 };
 
 Perms as_shown(Perms perms) {
@@ -57,14 +57,14 @@ Perms as_shown(Perms perms) {
   return perms;
 }
 
-/// The life that the domain is in, as a commit's tree says; nothing: there is no such domain.
+/// Returns the incarnation of `domid` in the tree `root`, or nullopt if the domain does not exist.
 std::optional<Incarnation> incarnation_in(const reader::Repository& repository,
                                           const store::ObjectId& root, DomId domid) {
   const std::string text = reader::domain_file(repository, root, domid);
   return reader::whole_number<Incarnation>(store::life_value(text, "incarnation"));
 }
 
-/// What was there at a moment, at and below a path, and what of it may come back.
+/// Reads a subtree at a past revision and determines which values and permissions can be restored.
 class OldTree {
  public:
   OldTree(const reader::Repository& repository, const store::ObjectId& now,
@@ -72,7 +72,7 @@ class OldTree {
       : repository_(repository), now_(repository, now), tree_(tree) {}
 
   reader::ReadResult<std::vector<OldNode>> read(const std::string& path) {
-    // Of those above, only what is missing now is made again.
+    // Read the ancestors too. They are restored only if they no longer exist.
     for (std::size_t slash = path.find('/', 1); slash != std::string::npos;
          slash = path.find('/', slash + 1)) {
       if (const auto done = add(path.substr(0, slash)); !done) {
@@ -96,7 +96,7 @@ class OldTree {
     }
     return std::move(nodes_);
   }
-  /// So many of the nodes are those above the path.
+  /// Returns how many of the leading nodes from read() are ancestors of the path.
   [[nodiscard]] std::size_t above() const noexcept { return above_; }
 
  private:
@@ -147,17 +147,18 @@ class OldTree {
     return newest;
   }
 
-  /// Rights of a domain that is gone are nobody's: the next one with its domid is not to get them.
+  /// Removes the entries of destroyed domains, so that a new domain with the same domid does not
+  /// inherit their access.
   Perms present(const Perms& perms) {
-    Perms now;
+    Perms filtered;
     for (protocol::PermEntry entry : perms) {
       const bool is_gone = entry.incarnation != 0 && life_of(entry.domid) != entry.incarnation;
-      if (is_gone && !now.empty()) continue;
-      if (is_gone) entry = {};  // a node has an owner: dom0
+      if (is_gone && !filtered.empty()) continue;
+      if (is_gone) entry = {};  // every node needs an owner, so use dom0
       entry.incarnation = 0;
-      now.push_back(entry);
+      filtered.push_back(entry);
     }
-    return now;
+    return filtered;
   }
 
   std::optional<Incarnation> life_of(DomId domid) {
@@ -167,7 +168,7 @@ class OldTree {
   }
 
   const reader::Repository& repository_;
-  reader::TreeView now_;  ///< the newest tree
+  reader::TreeView now_;  ///< the tree of the latest commit
   const reader::TreeView& tree_;
   std::map<DomId, std::optional<Incarnation>> lives_;
   std::vector<OldNode> nodes_;
@@ -178,7 +179,7 @@ std::string system_error(std::string_view what, const std::string& path) {
   return fmt::format("cannot {} {}: {}", what, path, std::strerror(errno));
 }
 
-/// One transaction of the running daemon. It ends without a change unless commit() is called.
+/// A transaction on the running daemon. The destructor aborts it unless commit() was called.
 class Transaction {
  public:
   explicit Transaction(xs_handle* store) : store_(store), id_(xs_transaction_start(store)) {}
@@ -190,7 +191,7 @@ class Transaction {
 
   [[nodiscard]] bool is_open() const noexcept { return id_ != 0; }
 
-  /// Nothing: there is no such node.
+  /// Returns nullopt if the node does not exist.
   reader::ReadResult<std::optional<NewNode>> read(const std::string& path) {
     unsigned int size = 0;
     const Freed<void> value(xs_read(store_, id_, path.c_str(), &size));
@@ -227,7 +228,7 @@ class Transaction {
     return reader::unreadable(system_error("set the permissions of", path));
   }
 
-  /// False: somebody else was faster, and it is to be begun anew.
+  /// Returns false if the transaction conflicted with another change and must be retried.
   reader::ReadResult<bool> commit() {
     if (xs_transaction_end(store_, std::exchange(id_, 0), false)) return true;
     if (errno == EAGAIN) return false;
@@ -253,13 +254,13 @@ bool is_of_driver(std::string_view path) {
          xen.rest.starts_with("console/");
 }
 
-/// Whether history has all that happened to the node.
+/// Returns true if the latest commit matches the node in the running store.
 bool is_up_to_date(const std::optional<NewNode>& newest, const std::optional<NewNode>& now) {
   if (!newest || !now) return newest.has_value() == now.has_value();
   return newest->perms == now->perms && (!newest->value || newest->value == now->value);
 }
 
-/// What speaks against the change; "": nothing.
+/// Returns the reason to refuse the change, or "" if it is allowed.
 std::string refusal_of(const reader::NodeChange& change, const OldNode& old,
                        const Writers& writers) {
   if (is_of_driver(change.path))
@@ -270,7 +271,8 @@ std::string refusal_of(const reader::NodeChange& change, const OldNode& old,
   return change.created ? writers.objection_to_return(change.path) : writers.objection(change.path);
 }
 
-/// Adds to `skipped` one message for each value that cannot be restored.
+/// Compares `nodes` with the running store and returns the changes that restore them. Adds one
+/// message to `skipped` for each value that cannot be restored.
 reader::ReadResult<std::vector<Restoration>> plan(Transaction& transaction,
                                                   const std::vector<OldNode>& nodes,
                                                   std::size_t above, const Writers& writers,
@@ -348,7 +350,7 @@ void print(Context& context, const std::vector<Restoration>& steps, bool is_appl
   context.out.flush();
 }
 
-/// What was there, and who has changed it since.
+/// The nodes to restore, and the clients that have changed them since the revision.
 struct Past {
   std::vector<OldNode> nodes;
   std::size_t above = 0;
@@ -388,7 +390,7 @@ reader::ReadResult<Past> read_past(const Context& context, const RestoreOptions&
   return Past{*std::move(nodes), old.above(), *std::move(writers)};
 }
 
-/// The exit code, or nothing if somebody else was faster.
+/// Makes one attempt to restore the nodes. Returns the exit code, or nullopt after a conflict.
 reader::ReadResult<std::optional<int>> try_once(Context& context, const RestoreOptions& options,
                                                 const Past& past, xs_handle* store) {
   Transaction transaction(store);
@@ -428,7 +430,8 @@ reader::ReadResult<std::optional<int>> try_once(Context& context, const RestoreO
   return kExitOk;
 }
 
-/// Why the history is another store's than the daemon's, as that of a clone may be; "": it is not.
+/// Returns an error message if the history is not the one that the daemon writes (for example, a
+/// clone of another host's history), otherwise "".
 std::string foreign_history(const Location& location) {
   const auto status = ask_daemon(location.socket);
   const std::string own(status ? told(*status, "history-repository") : "");
@@ -450,7 +453,8 @@ int run(Context& context, const RestoreOptions& options) {
   }
   constexpr int kTries = 20;
   for (int i = 0; i < kTries; ++i) {
-    // Whoever was faster may have written what is to be restored.
+    // Read the history again for each attempt, because the conflicting change may have affected the
+    // nodes to restore.
     const auto past = read_past(context, options, i == 0);
     if (!past) return report(context, past.error());
     const auto store = open_store(location->socket);

@@ -1,4 +1,4 @@
-// vxs retention
+// `vxs retention`: shows how far back the history reaches and estimates its retention period.
 #include <fmt/format.h>
 
 #include <array>
@@ -19,16 +19,17 @@ struct SizeRow {
   const char* key;
   const char* name;
   reader::LineSize line;
-  double share;  // of the size, that it always has
+  double share;  // fraction of max-size that this tier is guaranteed
 
-  /// Days that it will reach back; 0: not known.
+  /// Returns the projected retention in days for the size limit `max_size`, or 0 if it is unknown.
   [[nodiscard]] double days(std::uint64_t size) const {
     return line.bytes_a_day == 0 ? 0 : static_cast<double>(size) * share / line.bytes_a_day;
   }
 };
 
-/// Just before the older half of minutes or hours goes for good, they take one and a half times
-/// their part; just after that the newer half is there. The rest is for each change.
+/// A rollup uses 1.5 times its allocation just before trimming deletes its older half, and retains
+/// only half of its allocation afterwards. The space that remains at that peak, minus the reserve,
+/// is available to the full-resolution history.
 std::array<SizeRow, 3> rows_of(const reader::HistorySize& size) {
   constexpr double kMinutes = 1.0 / store::kMinutesPart;
   constexpr double kHours = 1.0 / store::kHoursPart;

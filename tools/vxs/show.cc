@@ -1,4 +1,4 @@
-// vxs show
+// `vxs show`: prints one commit and its changes.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,7 +18,7 @@ using namespace std::string_view_literals;
 
 struct Wanted {
   store::ObjectId commit;
-  Seq seq = 0;  // 0: the whole commit
+  Seq seq = 0;  // selects one record of the commit; 0 selects the whole commit
 };
 
 reader::ReadResult<Wanted> find_commit(const reader::Repository& repository,
@@ -32,7 +32,7 @@ reader::ReadResult<Wanted> find_commit(const reader::Repository& repository,
   return Wanted{*id, by_seq ? moment->seq : 0};
 }
 
-/// A merge is shown as the transaction that it brought in.
+/// Reads the entry to show. For a merge commit, this is the transaction that was merged.
 reader::ReadResult<reader::LogEntry> read_entry(const reader::Repository& repository,
                                                 const Wanted& wanted) {
   const store::ObjectId& id = wanted.commit;
@@ -49,7 +49,8 @@ reader::ReadResult<reader::LogEntry> read_entry(const reader::Repository& reposi
   return reader::LogEntry{*std::move(branch), id};
 }
 
-/// Adds who started the client to a later commit of its connection: the first one says it.
+/// Copies the Started-By trailer into `commit`. Only the first commit of a connection records which
+/// process started the client.
 reader::ReadResult<void> add_starter(const reader::Repository& repository,
                                      reader::HistoryCommit& commit) {
   const Seq first = reader::connection_of(commit).first_seq;

@@ -1,4 +1,4 @@
-// --since and --until of `log` and `conflicts`.
+// Parses the --since and --until options and applies them to a log filter.
 #pragma once
 
 #include <cstdint>
@@ -10,19 +10,23 @@
 
 namespace vxs::tools {
 
+/// The lower bound of a range of changes.
 struct Since {
-  std::optional<std::int64_t> time_us;  ///< at or after this time
-  Seq seq = 0;                          ///< above this Seq
+  std::optional<std::int64_t> time_us;  ///< select changes at or after this time
+  Seq seq = 0;                          ///< select changes with a higher sequence number
 };
-/// "" means everything. Errors: as find_moment().
+/// Parses the argument of --since. An empty `text` selects all changes. Fails with the same errors
+/// as find_moment().
 [[nodiscard]] reader::ReadResult<Since> parse_since(const reader::Repository& repository,
                                                     const std::string& text);
 
-/// Sets the filter's ends to --since and --until. Errors: the same.
+/// Sets the bounds of `filter` from --since and --until. Fails with the same errors as
+/// parse_since().
 [[nodiscard]] reader::ReadResult<void> set_range(const reader::Repository& repository,
                                                  const std::string& since, const std::string& until,
                                                  reader::LogFilter& filter);
-/// Leaves only what is within the life of a VM.
+/// Restricts `filter` to the sequence numbers `from` to `to` inclusive, such as the lifetime of a
+/// domain instance. A `from` of 0 or a `to` of ~0 leaves that bound unchanged.
 void narrow(reader::LogFilter& filter, Seq from, Seq to);
 
 }  // namespace vxs::tools

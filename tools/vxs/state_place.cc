@@ -29,7 +29,8 @@ reader::ReadResult<store::RecoveryReport> load_state(const std::string& director
                                                      StateTree& state) {
   // Otherwise an inaccessible journal could be mistaken for an absent one.
   if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
-  constexpr int kReadings = 5;  // a daemon that checkpoints meanwhile takes files away
+  // Retry, because a running daemon deletes old files when it writes a checkpoint.
+  constexpr int kReadings = 5;
   const auto env = store::make_posix_env();
   const store::Tree empty = state.tree();
   for (int reading = 1;; ++reading) {

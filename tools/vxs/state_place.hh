@@ -1,4 +1,5 @@
-// The state that a daemon keeps: where it lies, and a tree to read it into.
+// Locates the daemon's journal, loads the stored state from it, and reads fields of the daemon's
+// status.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +14,8 @@
 
 namespace vxs::tools {
 
-/// A tree with "/" and the special nodes (conformance C7, C8), and what it needs. Stays where it
-/// is.
+/// A tree together with the permission table and statistics that it refers to. It initially
+/// contains "/" and the special nodes (conformance C7, C8). Not copyable or movable.
 class StateTree {
  public:
   explicit StateTree(DomId control);
@@ -30,24 +31,28 @@ class StateTree {
   store::Tree tree_;
 };
 
-/// Reads what a daemon that starts now would find in the journal, beside a running one too. Errors:
-/// kUnreadable, also for damage, which is where the message says.
+/// Loads the state that a daemon would recover from the journal in `directory` if it started now.
+/// Safe to call while a daemon is running. Fails with kUnreadable if the journal is inaccessible or
+/// corrupt; the message then gives the position of the corruption.
 [[nodiscard]] reader::ReadResult<store::RecoveryReport> load_state(const std::string& directory,
                                                                    StateTree& state);
 
-/// The journal that belongs to `location`. If `daemon` (nullptr: none answers) uses this state
-/// directory, the journal is where the daemon says. Otherwise, with --state-dir it is in that
-/// directory, because that may be a copy, and the configured journal that of another daemon.
-/// Without --state-dir it is where the configuration says.
+/// Returns the journal directory for `location`. `daemon` is null if no daemon responds.
+///
+/// If the running daemon uses this state directory, returns the directory that the daemon reports.
+/// Otherwise, with --state-dir, returns the journal inside that directory, because it may be a copy
+/// and the configured journal may belong to another daemon. Without --state-dir, returns the
+/// configured directory.
 [[nodiscard]] std::string journal_directory(const CommonOptions& common, const Location& location,
                                             const DaemonStatus* daemon);
 
-/// The value of a line of the daemon's answer, "" without one.
+/// Returns the value of the status line `key`, or "" if it is missing. The result points into
+/// `status`.
 [[nodiscard]] std::string_view told(const DaemonStatus& status, std::string_view key);
-/// The same as a number, 0 if it is none.
+/// Like status_value(), but parses the value as a number. Returns 0 if it is not a number.
 [[nodiscard]] std::uint64_t told_number(const DaemonStatus& status, std::string_view key);
 
-/// Of the running machine, "" if it cannot be read.
+/// Returns the kernel's boot ID, or "" if it cannot be read.
 [[nodiscard]] std::string running_boot();
 
 }  // namespace vxs::tools

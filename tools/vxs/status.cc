@@ -1,4 +1,4 @@
-// vxs status
+// `vxs status`: prints the current problems and a summary of the daemon, journal and history.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -80,11 +80,13 @@ void write_part(Output& out, std::string_view name, const Lines& lines) {
   }
 }
 
-/// Of a screen with 24 rows. The others are for what follows, and for the prompt.
+/// Rows available for problems on a 24-row terminal. The rest are left for the summary and the
+/// shell prompt.
 constexpr std::size_t kRowsForTroubles = 14;
 constexpr std::size_t kColumns = 79;
 
-/// Lines of at most kColumns bytes: the first begins with `mark`, the others are indented.
+/// Wraps `text` into lines of at most kColumns bytes. The first line starts with `prefix`, and the
+/// others are indented.
 std::vector<std::string> wrapped(std::string_view mark, std::string_view text) {
   std::vector<std::string> lines{std::string(mark)};
   bool is_begun = false;
@@ -102,7 +104,8 @@ std::vector<std::string> wrapped(std::string_view mark, std::string_view text) {
   return lines;
 }
 
-/// `complete`: all checks could be run.
+/// Prints as many problems as fit into `rows` lines. `complete` is false if some checks were
+/// skipped.
 void write_troubles(Output& out, const std::vector<Trouble>& troubles, bool complete,
                     std::size_t rows) {
   if (troubles.empty() && complete) out.write(Colour::kGreen, "No problems found.\n");
@@ -115,7 +118,7 @@ void write_troubles(Output& out, const std::vector<Trouble>& troubles, bool comp
     const std::size_t needed = what.size() + advice.size();
     if (needed + (i + 1 < troubles.size() ? 1 : 0) > rows) {
       out.write(fmt::format("! {} not shown; run `vxs status --all`.\n",
-                            count_of(troubles.size() - i, "more problem")));
+                            quantity(troubles.size() - i, "more problem")));
       break;
     }
     rows -= needed;
@@ -128,7 +131,7 @@ void write_troubles(Output& out, const std::vector<Trouble>& troubles, bool comp
   out.write("\n");
 }
 
-/// One row for each part, cut at the edge of a terminal.
+/// Prints one row for each component, truncated at the terminal's width.
 class Summary {
  public:
   Summary(Output& out, const Survey& survey) : out_(out), survey_(survey) {}
@@ -138,7 +141,7 @@ class Summary {
       write_daemon(*survey_.daemon);
     } else {
       const Files segments = count_files(survey_.journal_dir, "segment-", "");
-      row("journal", fmt::format("{}, {} in {}", count_of(segments.count, "segment"),
+      row("journal", fmt::format("{}, {} in {}", quantity(segments.count, "segment"),
                                  store::format_size(segments.bytes), survey_.journal_dir));
       row("history", history ? describe_history(*history) : history.error().message);
     }
@@ -168,7 +171,7 @@ class Summary {
       return store::format_size(told_number(daemon, key));
     };
     const auto count = [&](std::string_view key, std::string_view noun) {
-      return count_of(told_number(daemon, key), noun);
+      return quantity(told_number(daemon, key), noun);
     };
     const std::uint64_t watches = told_number(daemon, "watches");
     row("store", fmt::format("{}, {}, last change #{}", count("nodes", "node"), size("tree-bytes"),

@@ -17,7 +17,7 @@ std::vector<StoppedDomain> find_stopped(const std::string& socket, const DaemonS
   std::vector<StoppedDomain> domains;
   for (const DomId domid : parse_domain_list(told(daemon, "quota-exceeded-domains"))) {
     const auto uses = ask_domain_uses(socket, domid);
-    if (!uses || uses->empty()) continue;  // it is gone
+    if (!uses || uses->empty()) continue;  // the domain no longer exists
     StoppedDomain domain{.domid = domid, .name = ask_domain_name(socket, domid), .stopped = {}};
     for (const Resource& resource : uses->front().resources) {
       // These two quotas reject nothing: one throttles the guest, the other logs a warning.
@@ -30,7 +30,8 @@ std::vector<StoppedDomain> find_stopped(const std::string& socket, const DaemonS
   return domains;
 }
 
-/// With what only both of them know: how many records etcd lacks.
+/// Reads the replicator's status and adds `lag-records`, the number of records missing from etcd,
+/// which is computed from the sequence numbers of the daemon and the replicator.
 std::optional<DaemonStatus> ask_replicator(const std::string& socket, const DaemonStatus* daemon) {
   auto lines = read_replicator_status(socket);
   if (!lines || daemon == nullptr || told(*lines, "lag-seconds").empty()) return lines;

@@ -1,5 +1,5 @@
-// All that is asked of a running store and of the disks below it, for `vxs status` and `vxs
-// metrics`.
+// Collects the state of the daemon, the replicator and their filesystems for `vxs status` and
+// `vxs metrics`.
 #pragma once
 
 #include <cstdint>
@@ -17,39 +17,41 @@
 
 namespace vxs::tools {
 
-/// A domain that a limit refused something since the daemon started.
+/// A domain that has exceeded a quota since the daemon started.
 struct StoppedDomain {
   std::uint64_t domid = 0;
-  std::string name;               ///< any bytes; "": it has none
-  std::vector<Resource> stopped;  ///< what the limits were of
-  /// "web1 (dom7)", or "dom7".
+  std::string name;               ///< unescaped; empty if the domain has no name
+  std::vector<Resource> stopped;  ///< the resources whose quotas it exceeded
+  /// Returns "web1 (dom7)", or "dom7" if the domain has no name.
   [[nodiscard]] std::string label() const;
 };
 
 struct Files {
   std::uint64_t count = 0, bytes = 0;
 };
-/// Regular files in a directory whose names begin and end as said; none if it cannot be read.
+/// Returns the number and total size of the regular files in `directory` whose names have the given
+/// prefix and suffix. Both are 0 if the directory cannot be read.
 [[nodiscard]] Files count_files(const std::string& directory, std::string_view prefix,
                                 std::string_view suffix);
-/// What the packs of a history take on the disk.
+/// Returns the total size in bytes of the pack directory of a history repository.
 [[nodiscard]] std::uint64_t bytes_of_history(const std::string& repository);
 
 struct Survey {
   Location location;
-  std::int64_t time_us = 0;                        ///< when it was made
-  tl::expected<DaemonStatus, std::string> daemon;  ///< error: why there is no answer
-  std::optional<DaemonStatus> replicator;          ///< none runs for this store
-  std::vector<StoppedDomain> stopped;              ///< the latest first, at most twenty
+  std::int64_t time_us = 0;                        ///< when the snapshot was taken
+  tl::expected<DaemonStatus, std::string> daemon;  ///< the status, or why the query failed
+  std::optional<DaemonStatus> replicator;          ///< nullopt if no replicator is running
+  std::vector<StoppedDomain> stopped;              ///< most recent first, at most 20
   process::CrashRecord crashes;
   std::string journal_dir;
-  store::Space history_space, journal_space;  ///< total 0: not known
-  /// An error message for each file or directory that this user may not read. The survey is
+  store::Space history_space, journal_space;  ///< `total` is 0 if unknown
+  /// An error message for each file or directory that this user may not read. The snapshot is
   /// incomplete if there are any.
   std::vector<std::string> denied;
 };
-/// Takes as long as a daemon that does not answer is waited for. Errors: kUsage (a bad
-/// configuration file); kUnreadable (no permission to query the daemon, so its state is unknown).
+/// Takes a snapshot. If the daemon is unresponsive, blocks until the query times out. Errors:
+/// kUsage if the configuration file is invalid; kUnreadable if this user may not query the daemon,
+/// so that its state is unknown.
 [[nodiscard]] reader::ReadResult<Survey> make_survey(const CommonOptions& common);
 
 }  // namespace vxs::tools

@@ -18,7 +18,8 @@ constexpr std::size_t kKeyIndent = 23;  // keys line up with the author
 }  // namespace
 
 std::string TerminalLog::time_text(const std::string& time) {
-  // "22:35:32.237"; then ".474" within a second, "36.909" within a minute.
+  // Print "22:35:32.237" in full, "36.909" within the same minute, and ".474" within the same
+  // second.
   constexpr std::size_t kMinute = 17;
   constexpr std::size_t kSecond = 19;
   std::size_t from = kDate + 1;

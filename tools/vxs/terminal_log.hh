@@ -1,5 +1,5 @@
-// `vxs log` for a person at a terminal: a line that fits, with only what the line before did not
-// say.
+// The compact format that `vxs log` uses on a terminal. Lines are truncated to the terminal's
+// width, and timestamps omit the part that they share with the previous entry.
 #pragma once
 
 #include <cstdint>
@@ -14,22 +14,22 @@ namespace vxs::tools {
 
 class TerminalLog {
  public:
-  /// Both outlive this object.
+  /// `out` and `repository` must outlive this object.
   TerminalLog(Output& out, const reader::Repository& repository, bool with_commits)
       : out_(out), labels_(repository), with_commits_(with_commits) {}
 
-  /// "22:35:32.237  #890     xl             web1/7        add vif 0", and before it the date if it
-  /// is another one.
+  /// Prints the time, sequence number, author, VM and description of an entry, preceded by a date
+  /// heading if the date differs from that of the previous entry.
   void write(const reader::LogEntry& entry);
 
  private:
-  /// The time, without what the line before has in common with it.
+  /// Returns the time of day, without the leading fields that equal those of the previous entry.
   [[nodiscard]] std::string time_text(const std::string& time);
 
   Output& out_;
   reader::VmLabels labels_;
   bool with_commits_;
-  std::string last_time_;  ///< "2026-12-19 22:35:32.237"
+  std::string last_time_;  ///< time of the previous entry, such as "2026-12-19 22:35:32.237"
 };
 
 }  // namespace vxs::tools

@@ -1,4 +1,4 @@
-// vxs top
+// `vxs top`: ranks clients or paths by their number of changes.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -22,10 +22,12 @@
 namespace vxs::tools {
 namespace {
 
-/// So many of the newest commits are counted if nobody says since when.
+/// Number of recent commits that are counted if --since is not given.
 constexpr std::uint64_t kNewest = 10'000;
 
-/// A VM is "7#161", and whatever else writes is ".xl[812]": names of VMs cost more than to count.
+/// Returns a key for the author of a commit: "7#161" (domid and incarnation) for a guest, or a dot
+/// followed by the display name, such as ".xl[812]". VM names are resolved only for the rows that
+/// are printed, because the lookup costs more than the counting.
 std::string writer_of(const reader::HistoryCommit& commit) {
   const auto domid = reader::domain_of(commit);
   if (!domid) return ".daemon";
@@ -37,7 +39,7 @@ std::string writer_of(const reader::HistoryCommit& commit) {
   return fmt::format("{}#{}", *domid, commit.trailer("Incarnation"));
 }
 
-/// Of a request that stands for several: "… ×118".
+/// Returns the number of requests that a coalesced entry represents: 118 for "… ×118", otherwise 1.
 std::uint64_t times(const reader::CommitRequest& request) {
   constexpr std::string_view kTimes = "×";
   const std::size_t at = request.outcome.rfind(kTimes);
@@ -46,7 +48,7 @@ std::uint64_t times(const reader::CommitRequest& request) {
   return reader::whole_number<std::uint64_t>(count).value_or(1);
 }
 
-/// How many requests a commit only counts: "… and 12 more".
+/// Returns the number of requests that a commit counts but does not list ("… and 12 more").
 std::uint64_t unlisted(const reader::HistoryCommit& commit) {
   constexpr std::string_view kAnd = "… and ";
   std::uint64_t count = 0;
@@ -58,16 +60,17 @@ std::uint64_t unlisted(const reader::HistoryCommit& commit) {
   return count;
 }
 
-/// What one writer did, or what was done to one node.
+/// Statistics for one writer or one path.
 struct Tally {
   std::uint64_t changes = 0;
   std::int64_t first_us = 0, last_us = 0;
-  store::ObjectId newest;  ///< the last commit, which knows the VM's name
-  std::map<std::string, std::uint64_t, std::less<>> parts;  ///< the nodes, or the writers
-  std::uint64_t peak = 0;                                   ///< in one second
-  std::uint64_t this_second = 0;                            ///< in that of first_us
+  store::ObjectId newest;  ///< used to look up the VM's name
+  /// Changes per path (for a writer) or per writer (for a path).
+  std::map<std::string, std::uint64_t, std::less<>> parts;
+  std::uint64_t peak = 0;         ///< highest number of changes in one second
+  std::uint64_t this_second = 0;  ///< changes in the second that contains first_us
 
-  /// Changes come newest first.
+  /// Records `count` changes. Must be called in order from newest to oldest.
   void add(std::int64_t time_us, std::uint64_t count) {
     constexpr std::int64_t kSecond = 1'000'000;
     if (changes == 0) last_us = time_us;
@@ -133,8 +136,9 @@ class Top {
   }
 
  private:
-  /// Most commits are one write of a guest. The index tells all of it but which life of its domid
-  /// the guest is. False: the commit is to be read.
+  /// Fast path for the most common commit, a single write by a guest. The index has all the
+  /// required data except the guest's incarnation, which comes from `guests_`. Returns false if the
+  /// caller must read the commit instead.
   bool add_guests_write(const reader::IndexedRecord& record) {
     using Kind = store::CommitKey::Kind;
     const auto& keys = record.keys;
@@ -153,7 +157,7 @@ class Top {
     if (!commit.trailer("Domain-Event").empty()) guests_.erase(domid);
     if (said.requests.empty()) return;
     const std::string writer = writer_of(commit);
-    // A summary may tell of an earlier life.
+    // Do not cache the author of a squashed or aggregate commit: it may be an earlier instance.
     if (domid != 0 && !commit.fold) guests_[domid] = writer;
     const std::uint64_t more = said.complete ? 0 : unlisted(commit);
     if (!by_path_ && more != 0) tallies_[writer].add(commit.time_us, more);
@@ -184,7 +188,8 @@ class Top {
     context_.out.write("\n");
   }
 
-  /// As people name it: "web1/7", "web1:data/load".
+  /// Converts a writer key or a path to its display form, such as "web1 (dom7)" or
+  /// "web1:data/load".
   std::string shown(const reader::HistoryCommit& commit, const std::string& what) {
     if (what.starts_with('.')) return what.substr(1);
     if (what.starts_with('/') || what.starts_with('@')) return labels_.path(commit, what);
@@ -219,8 +224,9 @@ class Top {
   reader::VmLabels labels_;
   bool by_path_;
   Tallies tallies_;
-  std::unordered_map<DomId, std::string> guests_;  ///< writer_of() each, where the walk is
-  std::string key_;                                ///< so that a look-up allocates nothing
+  /// The writer_key() of each guest at the current position of the walk.
+  std::unordered_map<DomId, std::string> guests_;
+  std::string key_;  ///< reused to avoid an allocation for each lookup
   std::uint64_t changes_ = 0;
   std::int64_t first_us_ = 0, last_us_ = 0;
 };

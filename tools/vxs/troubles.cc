@@ -126,7 +126,7 @@ class TroubleFinder {
     const std::int64_t since_us = status_time(daemon, "unserved-rings-time-us");
     add("guest-rings-unserved",
         fmt::format("{} ({}) {} been unable to use Xenstore since {}: {}.",
-                    count_of(count, "running guest"), told(daemon, "unserved-rings-domains"),
+                    quantity(count, "running guest"), told(daemon, "unserved-rings-domains"),
                     count == 1 ? "has" : "have", whole_seconds(since_us),
                     told(daemon, "unserved-rings-cause")),
         "The daemon could not attach the ring after a restart, and retries every second. See "
@@ -142,16 +142,17 @@ class TroubleFinder {
     const std::uint64_t rings = told_number(daemon, "rings");
     add("ring-slots-low",
         fmt::format("{} can be started: the daemon has {} of at most {}{}.",
-                    free == 0 ? "No more domains" : "Only " + count_of(free, "more domain"),
-                    count_of(rings, "ring"), limit,
+                    free == 0 ? "No more domains" : "Only " + quantity(free, "more domain"),
+                    quantity(rings, "ring"), limit,
                     rings + free < limit ? ", and socket clients use the other slots" : ""),
         "Without a free connection slot, INTRODUCE fails with ENOSPC. Shut down or migrate "
         "domains, or close idle clients. An address space limit (LimitAS) on the daemon reduces "
         "the number of slots.");
   }
 
-  /// Reports the incident whose status lines start with `key`, under the metric label `watchers`.
-  /// The daemon does not count events here that a guest lost by not reading its own ring.
+  /// Reports missed watch events from the status lines that start with `key`. `watchers` is the
+  /// value of the metric label. The daemon excludes events that a guest lost by not reading its own
+  /// ring.
   void check_missed_events(const DaemonStatus& daemon, const std::string& key,
                            const std::string& watchers) {
     const std::uint64_t count = told_number(daemon, key);
@@ -174,7 +175,7 @@ class TroubleFinder {
     }
     add("events-missed",
         fmt::format("{} could not be delivered, most recently at {} to {}.",
-                    count_of(count, "watch event"), whole_seconds(time_us), watcher),
+                    quantity(count, "watch event"), whole_seconds(time_us), watcher),
         std::move(advice), time_us);
     troubles_.back().labels = {{"watchers", watchers}};
   }
@@ -186,7 +187,7 @@ class TroubleFinder {
     add("event-flood",
         fmt::format("dom{} flooded {} with watch events at {} ({} in total).",
                     told_number(daemon, "event-flood-domid"), told(daemon, "event-flood-watcher"),
-                    whole_seconds(time_us), count_of(count, "flood")),
+                    whole_seconds(time_us), quantity(count, "flood")),
         "Only the events that this guest caused were coalesced. Run `vxs top` to see what it "
         "writes, and inspect the guest.",
         time_us);
@@ -267,7 +268,7 @@ class TroubleFinder {
     if (const auto kept = told_number(daemon, "poison-requests"); kept != 0) {
       add("poison-requests",
           fmt::format("{} repeatedly crashed the daemon and had to be rejected.",
-                      count_of(kept, "request")),
+                      quantity(kept, "request")),
           fmt::format("Each request is saved in a file; the latest is {}. Attach the files to a "
                       "bug report, then delete them.",
                       told(daemon, "poison-request-file")));
@@ -280,8 +281,8 @@ class TroubleFinder {
     const std::string_view etcd = told(*survey_.replicator, "etcd");
     if (!error.empty()) {
       add("replication-lagging", fmt::format("Replication to etcd has stopped: {}.", error),
-          "Check that it is running, and see its log: `systemctl status vxenstored-replicate "
-          "vxenstored-ha`.");
+          "Check that the replicator is running, and see its log: `systemctl status "
+          "vxenstored-replicate vxenstored-ha`.");
     } else if (etcd.starts_with("no quorum")) {
       add("replication-no-quorum", fmt::format("Replication to etcd has stopped: {}.", etcd),
           "Requests to an HA store block until etcd has a quorum again. Check the health of etcd.");
@@ -313,10 +314,6 @@ class TroubleFinder {
 };
 
 }  // namespace
-
-std::string count_of(std::uint64_t count, std::string_view noun) {
-  return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
-}
 
 std::string_view to_string(Severity severity) {
   constexpr std::array<std::string_view, 3> kNames{"critical", "warning", "info"};

@@ -58,8 +58,8 @@ struct Trouble {
   ProblemKind kind;
   std::string what;    ///< a sentence that describes the problem
   std::string advice;  ///< sentences that describe the remedy
-  /// Wall-clock time of the last occurrence of an event, or of the start of a condition. 0:
-  /// unknown.
+  /// Wall-clock time of the last occurrence of an event, or of the start of a condition.
+  /// 0 if unknown.
   std::int64_t time_us = 0;
   /// Metric labels that distinguish several problems of one kind.
   std::vector<std::pair<std::string_view, std::string>> labels{};
@@ -67,10 +67,7 @@ struct Trouble {
   [[nodiscard]] bool urgent() const noexcept { return kind.severity == Severity::kCritical; }
 };
 
-/// The most severe first.
+/// Returns the current problems, most severe first.
 [[nodiscard]] std::vector<Trouble> find_troubles(const Survey& survey);
-
-/// Returns "1 node" or "2 nodes". The plural of `noun` must be formed with "s".
-[[nodiscard]] std::string count_of(std::uint64_t count, std::string_view noun);
 
 }  // namespace vxs::tools

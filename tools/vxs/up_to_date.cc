@@ -24,7 +24,7 @@ using Clock = std::chrono::steady_clock;
 
 constexpr std::chrono::seconds kPatience{2};
 constexpr std::chrono::milliseconds kBetweenQuestions{10};
-/// Each question to a daemon that hangs leaves a thread behind.
+/// Back off after a failed query, because each query to a hung daemon leaks a thread.
 constexpr std::chrono::seconds kAskAgainAfter{60};
 constexpr int kWatchedWaitMs = 10'000;
 constexpr int kUnwatchedWaitMs = 200;
@@ -34,7 +34,8 @@ bool is_same(std::string_view path, const std::string& repository) {
   return std::filesystem::equivalent(path, repository, unseen);
 }
 
-/// Of the daemon that writes to `repository`. Empty: there is none, or this is a copy.
+/// Returns the socket of the daemon that writes to `repository`, or "" if there is no such daemon
+/// or the repository is a copy.
 std::string writers_socket(const std::string& repository) {
   std::ifstream file(repository + "/vxenstored/socket");
   std::string socket, written;
@@ -49,7 +50,8 @@ tl::expected<void, std::string> bring_up_to_date(const std::string& repository) 
   if (socket.empty()) return {};
   const auto until = Clock::now() + kPatience;
   for (std::optional<Seq> wanted;;) {
-    const auto status = ask_daemon(socket, kPatience);  // the question makes it publish
+    // A status query also makes the daemon publish its history.
+    const auto status = ask_daemon(socket, kPatience);
     if (!status) return tl::make_unexpected(status.error());
     if (!is_same(told(*status, "history-repository"), repository)) return {};
     if (!wanted) wanted = told_number(*status, "durable-seq");
@@ -79,14 +81,16 @@ bool HistoryWatch::watch_folders() {
     return ::inotify_add_watch(events_.get(), (repository_ + folder).c_str(),
                                IN_MOVED_TO | IN_DELETE) >= 0;
   };
-  // Records that need no commit change only a note there. A clone has no such folder.
+  // Records that need no commit only update the last-seq file in this directory. A clone does not
+  // have the directory.
   (void)watch("/vxenstored");
   return watch("/refs/heads");
 }
 
 void HistoryWatch::wait() {
-  const bool is_watched = watch_folders();  // again, because a folder may be a new one
-  // One question is enough: the daemon remembers it until it has something to publish.
+  // Add the watches again, because a directory may have been replaced.
+  const bool is_watched = watch_folders();
+  // One query is enough: the request to publish stays pending until the daemon has a new change.
   const std::string socket = Clock::now() < ask_at_ ? "" : writers_socket(repository_);
   if (!socket.empty() && !ask_daemon(socket, kPatience)) ask_at_ = Clock::now() + kAskAgainAfter;
   pollfd changed{events_.get(), POLLIN, 0};

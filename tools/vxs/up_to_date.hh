@@ -1,4 +1,4 @@
-// A history that lacks nothing of what was done before somebody looks at it.
+// Waits for the daemon to publish its history, so that vxs sees every acknowledged change.
 #pragma once
 
 #include <chrono>
@@ -10,27 +10,32 @@
 
 namespace vxs::tools {
 
-/// A daemon publishes its history every ten seconds, and at once for who asks. Asks the one that
-/// writes to `repository`, which names its socket until it stops in order, and waits until what was
-/// acknowledged before the call is there: for two seconds, and as long for an answer. Error: a
-/// sentence that says what is missing, or why something may be.
+/// Asks the daemon that writes to `repository` to publish its history now, and waits until the
+/// history contains every change that was acknowledged before the call. Without such a request, the
+/// daemon publishes every ten seconds.
+///
+/// The daemon records its socket path in the repository and removes it on a clean shutdown. If
+/// there is no such record, returns immediately. Waits up to two seconds for the history, and up to
+/// two seconds for each reply. On failure, returns a message that states which changes are missing,
+/// or why some may be.
 [[nodiscard]] tl::expected<void, std::string> bring_up_to_date(const std::string& repository);
 
-/// Waits for the next changes of a history, at no cost while there are none. One thread.
+/// Waits for new commits in a history repository, using inotify to stay idle in between. Not
+/// thread-safe.
 class HistoryWatch {
  public:
   explicit HistoryWatch(std::string repository);
 
-  /// Returns when something may have been published since the call before, or since the
-  /// constructor; after ten seconds in any case. The daemon publishes its next change at once.
+  /// Blocks until commits may have been published since the previous call (or since construction),
+  /// but for at most ten seconds. Asks the daemon to publish its next change immediately.
   void wait();
 
  private:
-  /// False: the kernel will not tell of changes.
+  /// Adds the inotify watches. Returns false if that fails, in which case wait() polls.
   bool watch_folders();
 
   std::string repository_;
-  process::Descriptor events_;  ///< of inotify
+  process::Descriptor events_;  ///< the inotify descriptor
   std::chrono::steady_clock::time_point ask_at_;
 };
 

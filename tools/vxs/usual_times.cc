@@ -11,10 +11,11 @@ namespace vxs::tools {
 namespace {
 
 constexpr std::size_t kFewest = 3;
-// More say nothing new.
+// More samples would not improve the estimate.
 constexpr std::size_t kMostTimes = 1000;
 
-/// "frontend Connected", as store/diagnosis says it; "" for what is no step.
+/// Describes a write as store/diagnosis does, such as "frontend Connected". Returns "" if the write
+/// is not a device step.
 std::string step_of(const store::XenPath& path, std::string_view value) {
   const bool is_front = path.side == store::XenPath::Side::kFront;
   if (path.rest == "hotplug-status") {
@@ -28,7 +29,8 @@ std::string step_of(const store::XenPath& path, std::string_view value) {
 }  // namespace
 
 void UsualTimes::note(std::string_view commit, std::int64_t time_us) {
-  if (commit.find("\nSquashed: ") != std::string_view::npos) return;  // its records have own times
+  // Skip squashed commits, whose records have their own timestamps.
+  if (commit.find("\nSquashed: ") != std::string_view::npos) return;
   for (const std::string_view key : {"/state ", "/hotplug-status "}) {
     for (std::size_t at = commit.find(key); at != std::string_view::npos;
          at = commit.find(key, at + 1)) {
@@ -38,7 +40,7 @@ void UsualTimes::note(std::string_view commit, std::int64_t time_us) {
   }
 }
 
-/// "Request: write /local/domain/5/device/vif/0/state 1→4"
+/// Parses a line such as "Request: write /local/domain/5/device/vif/0/state 1→4".
 void UsualTimes::note_line(std::string_view line, std::int64_t time_us) {
   constexpr std::string_view kArrow = "→";
   const std::size_t slash = line.find('/');
@@ -55,7 +57,7 @@ void UsualTimes::note_line(std::string_view line, std::int64_t time_us) {
   if (step.empty()) return;
   const std::string_view kind = path.device_class == "qdisk" ? "vbd" : path.device_class;
   Later& later = devices_[fmt::format("{} {} {}", *path.domid, kind, path.device)];
-  // The first state is where a device begins, and the time before it belongs to nothing.
+  // Initialising is the first state of a device, so the time before it is not part of any step.
   if (!later.step.empty() && !later.step.ends_with(" Initialising")) {
     auto& times = times_[later.step];
     if (times.size() < kMostTimes) times.try_emplace(*path.domid, later.time_us - time_us);

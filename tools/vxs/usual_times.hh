@@ -1,4 +1,5 @@
-// How long the steps of a device usually take on this host: the median over other VMs.
+// Computes how long each step of a device's connection normally takes on this host, as the median
+// over other VMs. `vxs why` uses it to flag slow steps.
 #pragma once
 
 #include <cstdint>
@@ -13,13 +14,15 @@ namespace vxs::tools {
 
 class UsualTimes {
  public:
-  /// Of all VMs but this one.
+  /// Ignores the devices of `excluded_domid`, the VM that is being diagnosed.
   explicit UsualTimes(DomId without) : without_(without) {}
 
-  /// Takes what a commit says, with its message as it is. Commits come newest first.
+  /// Records the device steps in the raw text of a commit. Commits must be passed from newest to
+  /// oldest.
   void note(std::string_view commit, std::int64_t time_us);
-  /// Of a step as diagnosis::Step::what tells it, since the one before; nothing unless three or
-  /// more VMs had it.
+  /// Returns the median time in microseconds from the preceding step to the step `description`,
+  /// which has the format used in diagnosis::Step. Returns nullopt if there are samples from fewer
+  /// than three VMs.
   [[nodiscard]] std::optional<std::int64_t> of(std::string_view device_class,
                                                std::string_view what) const;
 
@@ -28,11 +31,13 @@ class UsualTimes {
 
   struct Later {
     std::int64_t time_us = 0;
-    std::string step;  ///< "vif front Connected"
+    std::string step;  ///< such as "vif frontend Connected"
   };
   DomId without_;
-  std::map<std::string, Later, std::less<>> devices_;  ///< the step after, by "5 vif 0"
-  /// By step, and of each VM one: who connects its device day and night counts no more than others.
+  /// The step that follows the current commit, for each device. The key is "<domid> <class> <id>".
+  std::map<std::string, Later, std::less<>> devices_;
+  /// Durations by step and domid. Each VM contributes one sample per step, so that a VM that keeps
+  /// reconnecting a device does not skew the median.
   std::map<std::string, std::map<DomId, std::int64_t>, std::less<>> times_;
 };
 

@@ -1,4 +1,4 @@
-// vxs wait
+// `vxs wait`: blocks until a node exists, is removed or has a given value.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -20,7 +20,7 @@
 #include "tools/vxs/json.hh"
 #include "tools/vxs/live_store.hh"
 
-extern "C" {  // the header has no guard for C++
+extern "C" {  // xenstore.h does not declare C linkage
 #include <xenstore.h>
 }
 
@@ -29,7 +29,7 @@ namespace {
 
 constexpr const char* kDomains = "/local/domain";
 
-/// "web1:device/vif/0/state = 4"
+/// A parsed condition, such as "web1:device/vif/0/state = 4".
 struct Condition {
   enum class Kind : std::uint8_t { kThere, kGone, kEquals, kDiffers } kind = Kind::kThere;
   LivePath place;
@@ -75,11 +75,12 @@ reader::ReadResult<Condition> parse_condition(std::string_view text) {
   return condition;
 }
 
-/// What was seen last, also for whoever gives up waiting.
+/// The most recently observed state of the node. Shared with the main thread, which prints it on
+/// success or timeout.
 struct Seen {
   std::mutex mutex;
-  bool has_answer = false;  ///< the daemon said something
-  std::string path;         ///< "": the VM is not there
+  bool has_answer = false;  ///< the daemon has replied at least once
+  std::string path;         ///< empty if the VM does not exist
   std::optional<std::string> value;
 };
 
@@ -89,7 +90,8 @@ class Waiter {
   Waiter(StoreHandle store, Condition condition, Seen& seen)
       : store_(std::move(store)), condition_(std::move(condition)), seen_(seen) {}
 
-  /// Error: why nobody can wait any more.
+  /// Blocks until the condition holds. Returns an error message if a request fails or the
+  /// connection is closed.
   tl::expected<void, std::string> run() {
     while (!look()) {
       if (!error_.empty()) return tl::make_unexpected(error_);
@@ -104,13 +106,14 @@ class Waiter {
   }
 
  private:
-  /// Of all that happens below the homes only a name can tell of the VM that is waited for.
+  /// Filters watch events. While waiting for the VM to appear, only changes to a domain path itself
+  /// or to a name node are relevant.
   [[nodiscard]] bool matters(std::string_view path) const {
     const bool is_home = std::ranges::count(path, '/') <= 3;
     return !watched_.contains(kDomains) || is_home || path.ends_with("/name");
   }
 
-  /// Watches these paths and no others.
+  /// Replaces the set of watched paths.
   void watch(const std::set<std::string>& wanted) {
     for (const std::string& path : wanted) {
       if (watched_.contains(path)) continue;
@@ -124,7 +127,8 @@ class Waiter {
     watched_ = wanted;
   }
 
-  /// Whether the condition holds. Watches first, so that nothing is missed between.
+  /// Returns true if the condition holds. Sets the watches before reading, so that no change is
+  /// missed.
   bool look() {
     const LivePath& place = condition_.place;
     std::string path = place.path;
@@ -196,7 +200,7 @@ int run(Context& context, const WaitOptions& options) {
   }
   const auto location = locate(context.common);
   if (!location) return report(context, location.error());
-  // On a thread, because libxenstore would wait for a daemon that hangs beyond any time-out.
+  // Wait in a separate thread, because libxenstore has no timeout and blocks if the daemon hangs.
   const auto seen = std::make_shared<Seen>();
   std::promise<Waited> promise;
   std::future<Waited> answer = promise.get_future();

@@ -1,4 +1,4 @@
-// vxs watches
+// `vxs watches`: lists the clients that watch a node.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -21,7 +21,7 @@
 namespace vxs::tools {
 namespace {
 
-/// A line of CONTROL vxs-watches (daemon/server/control_watches.hh).
+/// One line of the reply to CONTROL vxs-watches (see daemon/server/control_watches.hh).
 struct Watcher {
   std::uint64_t connection = 0, pid = 0, sent = 0, merged = 0, coalesced = 0, dropped = 0,
                 unread = 0;
@@ -63,7 +63,7 @@ Watcher parse_watcher(const std::vector<std::string_view>& fields) {
           .command = protocol::unescape(text(10)).value_or(text(10))};
 }
 
-/// All watches that hear of `path`, page by page.
+/// Returns all watches that a change to `path` can trigger. Fetches them page by page.
 tl::expected<std::vector<Watcher>, std::string> ask_watchers(const std::string& socket,
                                                              const std::string& path) {
   std::vector<Watcher> watchers;
@@ -75,7 +75,8 @@ tl::expected<std::vector<Watcher>, std::string> ask_watchers(const std::string& 
     for (const std::string_view line : split(*text, '\n')) {
       constexpr std::string_view kMore = "more ";
       if (line.starts_with(kMore)) {
-        // A daemon that has no room for a line names the same one again: it is stepped over.
+        // If a line does not fit into a reply, the daemon returns the same index again. Skip that
+        // watch.
         next = std::max(number_in(line.substr(kMore.size())), first + 1);
       } else {
         watchers.push_back(parse_watcher(split(line, '\t')));
@@ -85,7 +86,7 @@ tl::expected<std::vector<Watcher>, std::string> ask_watchers(const std::string& 
   return watchers;
 }
 
-/// "xl[812]", "web1 (dom7)", "dom0 kernel".
+/// Sets the display name of each client, such as "xl[812]", "web1 (dom7)" or "dom0 kernel".
 void add_names(std::vector<Watcher>& watchers, xs_handle* store) {
   std::map<DomId, std::string> names;
   for (Watcher& watcher : watchers) {

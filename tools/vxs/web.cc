@@ -1,4 +1,4 @@
-// vxs web
+// `vxs web`: serves the read-only web UI.
 #include <fmt/format.h>
 #include <pwd.h>
 #include <unistd.h>
@@ -18,7 +18,7 @@
 namespace vxs::tools {
 namespace {
 
-/// On the machine with the browser, if nothing else is chosen.
+/// Local port of the suggested SSH tunnel if the server listens on a Unix socket.
 constexpr int kUsualPort = 8642;
 
 std::string this_host() {
@@ -27,7 +27,8 @@ std::string this_host() {
   return name.data();
 }
 
-/// How the program that answers begins: its options are those that this one was given.
+/// Returns the start of the command line for the vxs subprocesses that serve API requests. They
+/// inherit the global options of this process.
 std::vector<std::string> answering_vxs(const CommonOptions& common) {
   std::vector<std::string> words{"vxs", "--json", "--color=never"};
   if (!common.state_dir.empty()) words.push_back("--state-dir=" + common.state_dir);
@@ -38,7 +39,7 @@ std::vector<std::string> answering_vxs(const CommonOptions& common) {
 
 void tell(Context& context, const web::Listener& listener, const std::string& token) {
   const int port = listener.port == 0 ? kUsualPort : listener.port;
-  // Browsers send nothing of what is behind the #.
+  // The token goes in the URL fragment, which browsers do not send to the server.
   const std::string address =
       fmt::format("http://localhost:{}/#host={}{}&token={}", port, this_host(),
                   context.common.repository.empty() ? "" : "&copy=1", token);
@@ -66,7 +67,8 @@ void tell(Context& context, const web::Listener& listener, const std::string& to
 int run(Context& context, const WebOptions& options) {
   const auto location = locate(context.common);
   if (!location) return report(context, location.error());
-  // Before anything is promised: the page could show nothing else.
+  // Fail before printing the URL if the history is unreadable, because the web UI could only show
+  // that error.
   if (const auto history = open_history(context); !history) return report(context, history.error());
   const std::string place =
       options.listen.empty() ? location->run_dir + "/web.socket" : options.listen;
@@ -75,7 +77,7 @@ int run(Context& context, const WebOptions& options) {
     return report(context, {reader::ReadError::Kind::kUsage, std::move(listener.error())});
   }
   const std::string token = web::make_token();
-  // Whoever looks at a page takes no time from the daemon and the guests.
+  // Lower the priority, so that the web UI does not take CPU time from the daemon and the guests.
   constexpr int kNicer = 10;
   (void)!::nice(kNicer);
   web::Server server(std::move(listener->socket), token, answering_vxs(context.common));

@@ -1,4 +1,4 @@
-// vxs why
+// `vxs why`: explains why a VM or one of its devices failed to start.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -224,7 +224,7 @@ class Explanation {
 
   void write_steps(const Device& device) const {
     if (device.steps.empty()) return;
-    // The actor column takes the width that the longest sequence number leaves.
+    // The actor column gets the width that remains after the longest sequence number.
     const std::size_t seq_width = fmt::formatted_size("  #{}", device.steps.back().mark.seq);
     const std::size_t max_actor_width =
         kLineWidth - kStepIndent - (kSideWidth + 2) - (kStateWidth + 1) - seq_width;

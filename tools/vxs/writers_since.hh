@@ -1,4 +1,5 @@
-// Who has changed nodes since a moment, as `vxs restore` asks before it undoes anything.
+// Finds the clients that changed a subtree after a revision, so that `vxs restore` does not undo
+// unrelated changes.
 #pragma once
 
 #include <fmt/format.h>
@@ -19,8 +20,8 @@
 
 namespace vxs::tools {
 
-/// Who changed what at and below a path since a moment. The first who did is whose work is to be
-/// undone, and what others have written since is theirs.
+/// The authors of all changes to a subtree after a revision. `vxs restore` undoes the changes of
+/// the earliest author, and refuses to overwrite those of any other author.
 class Writers {
  public:
   static reader::ReadResult<Writers> read(const reader::Repository& repository,
@@ -51,15 +52,16 @@ class Writers {
     return writers;
   }
 
-  /// Why a node that is there is not to be overwritten; "": it may be.
+  /// Returns the reason not to overwrite the existing node `path`, or "" if that is allowed.
   [[nodiscard]] std::string objection(const std::string& path) const {
     const auto last = last_.find(path);
     if (last == last_.end()) return "the node was changed later by an unknown client";
     return objection(last->second, "changed");
   }
 
-  /// Why a node that is gone is not to come back; "": it may. Of what one rm took only the top is
-  /// listed, so it may have gone with any node above it. What nobody removed was lost.
+  /// Returns the reason not to recreate the missing node `path`, or "" if that is allowed. A commit
+  /// lists only the root of a removed subtree, so the ancestors are checked too. If no client
+  /// removed the node, it was lost and may be recreated.
   [[nodiscard]] std::string objection_to_return(std::string_view path) const {
     std::optional<std::size_t> newest;
     for (; !path.empty(); path = path.substr(0, path.rfind('/'))) {
@@ -73,7 +75,7 @@ class Writers {
  private:
   struct Writer {
     Seq seq = 0;
-    std::string vm;  ///< "web1/7", "daemon"; of a process what it is called without its number
+    std::string vm;  ///< "web1 (dom7)", "daemon", or a command name without its pid
     reader::CommitConnection connection;
   };
 
@@ -91,7 +93,7 @@ class Writers {
     return fmt::format("{} {} the node later, in #{}", who, did, writers_[number].seq);
   }
 
-  /// "xl[7963]": of two shells each is somebody else.
+  /// Returns a name such as "xl[7963]". It includes the pid, so two shells are different authors.
   [[nodiscard]] std::string name(const Writer& writer) const {
     if (writer.connection.command.empty()) return writer.vm;
     const Seq first = writer.connection.first_seq;
@@ -100,10 +102,13 @@ class Writers {
         writer.connection, starter == starters_.end() ? std::string_view() : starter->second));
   }
 
-  std::vector<Writer> writers_;          ///< newest first
-  std::map<Seq, std::string> starters_;  ///< of the connection that began with this Seq
-  std::map<std::string, std::size_t, std::less<>> last_;     ///< path to number in writers_
-  std::map<std::string, std::size_t, std::less<>> removed_;  ///< the same of removals only
+  std::vector<Writer> writers_;  ///< newest first
+  /// Started-By trailers, keyed by the first sequence number of the connection.
+  std::map<Seq, std::string> starters_;
+  /// For each path, the index in `writers_` of its latest change.
+  std::map<std::string, std::size_t, std::less<>> last_;
+  /// For each path, the index in `writers_` of its latest removal.
+  std::map<std::string, std::size_t, std::less<>> removed_;
 };
 
 }  // namespace vxs::tools
