@@ -1,4 +1,4 @@
-// The real libraries on a machine without Xen.
+// Tests XenHypervisor with the real libxen* libraries on a machine without Xen.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -7,7 +7,7 @@
 namespace vxs::daemon {
 namespace {
 
-TEST(XenHypervisor, WithoutXenOpeningFailsWithASentence) {
+TEST(XenHypervisor, OpenFailsWithClearErrorWithoutXen) {
   if (::access("/dev/xen/evtchn", F_OK) == 0) GTEST_SKIP() << "this machine runs Xen";
   const auto opened = XenHypervisor::open({});
   ASSERT_FALSE(opened);

@@ -1,5 +1,5 @@
-// XenHypervisor over the calls of libxen*, answered by the fake machine: the library under
-// tests/fakexen is linked before the real ones.
+// Tests XenHypervisor against a simulated Xen host. tests/fakexen implements the libxen* calls and
+// is linked before the real libraries.
 #include "daemon/xen/xen_hypervisor.hh"
 
 #include <fcntl.h>
@@ -19,7 +19,7 @@ namespace {
 
 using support::FakeMachine;
 
-// One machine for the process: the library opens the directory of the first call.
+// All tests share one simulated machine, because fakexen reads FAKEXEN_DIR only on its first call.
 FakeMachine& machine() {
   static FakeMachine one;
   return one;
@@ -46,7 +46,8 @@ class XenHypervisorTest : public testing::Test {
     return ::poll(&fd, 1, 0) == 1;
   }
 
-  // The daemon dies, and another one gets the descriptor from who kept it meanwhile.
+  // Simulates a daemon restart in which the supervisor keeps the event-channel descriptor open and
+  // passes it to the new daemon.
   void die_and_come_back() {
     process::Descriptor kept(::fcntl(xen->event_fd(), F_DUPFD_CLOEXEC, 0));
     open({}, std::move(kept));
@@ -56,7 +57,7 @@ class XenHypervisorTest : public testing::Test {
   std::unique_ptr<XenHypervisor> xen;
 };
 
-TEST_F(XenHypervisorTest, DomainsAreListedWithWhatXenKnowsOfThem) {
+TEST_F(XenHypervisorTest, ListsDomainsWithTheirState) {
   fakexen::Uuid handle{};
   handle[0] = 0xab;
   machine().create_domain(7, handle);
@@ -73,19 +74,20 @@ TEST_F(XenHypervisorTest, DomainsAreListedWithWhatXenKnowsOfThem) {
   EXPECT_TRUE(all->at(2).shutdown);
 
   EXPECT_EQ(xen->domain(7)->value().domid, 7);
-  EXPECT_FALSE(xen->domain(8)->has_value()) << "the next one is not it";
+  EXPECT_FALSE(xen->domain(8)->has_value()) << "must not return the next higher domid";
   EXPECT_FALSE(xen->domain(100)->has_value());
 
   auto page = xen->map_ring(7);
   ASSERT_TRUE(page);
   machine().destroy({7, 9});
-  EXPECT_TRUE(xen->domain(7)->value().dying) << "we map its page";
+  EXPECT_TRUE(xen->domain(7)->value().dying)
+      << "the mapped page should keep the domain in the dying state";
   page->reset();
   EXPECT_FALSE(xen->domain(7)->has_value());
 }
 
-// Xen 4.17 to 4.20 have version 0x15 of the interface for tools, 4.21 and 4.22 have 0x16.
-TEST_F(XenHypervisorTest, DomainsAreListedByEachReleaseOfXen) {
+// Xen 4.17 to 4.20 use version 0x15 of the sysctl interface; 4.21 and 4.22 use 0x16.
+TEST_F(XenHypervisorTest, SupportsKnownSysctlVersionsOnly) {
   machine().create_domain(7);
   for (const char* const version : {"0x15", "0x16"}) {
     ::setenv("FAKEXEN_SYSCTL", version, 1);
@@ -102,7 +104,7 @@ TEST_F(XenHypervisorTest, DomainsAreListedByEachReleaseOfXen) {
   machine().destroy(7);
 }
 
-TEST_F(XenHypervisorTest, F8_UniqueIdsAreReadFromXen421On) {
+TEST_F(XenHypervisorTest, F8_ReadsUniqueIdsSinceXen421) {
   machine().create_domain(7);
   ::setenv("FAKEXEN_SYSCTL", "0x15", 1);
   open({});
@@ -120,7 +122,7 @@ TEST_F(XenHypervisorTest, F8_UniqueIdsAreReadFromXen421On) {
   machine().destroy(7);
 }
 
-TEST_F(XenHypervisorTest, AnUnprivilegedStoreDomainGetsAHint) {
+TEST_F(XenHypervisorTest, ErrorInUnprivilegedStoreDomainIncludesHint) {
   machine().create_domain(7);
   ::setenv("FAKEXEN_DOMID", "7", 1);
   const auto opened = XenHypervisor::open({});
@@ -131,7 +133,7 @@ TEST_F(XenHypervisorTest, AnUnprivilegedStoreDomainGetsAHint) {
       << opened.error();
 }
 
-TEST_F(XenHypervisorTest, DomainsAreListedThoughOneCallDoesNotHoldThemAll) {
+TEST_F(XenHypervisorTest, ListsMoreDomainsThanOneHypercallReturns) {
   std::vector<std::uint32_t> domids;
   for (std::uint32_t domid = 1; domid <= 256; ++domid) domids.push_back(domid);
   for (const std::uint32_t domid : domids) machine().create_domain(domid);
@@ -142,7 +144,7 @@ TEST_F(XenHypervisorTest, DomainsAreListedThoughOneCallDoesNotHoldThemAll) {
   machine().destroy(domids);
 }
 
-TEST_F(XenHypervisorTest, A22_TheRingIsGrant1AndLetGoWithItsOwner) {
+TEST_F(XenHypervisorTest, A22_MapsRingFromGrant1UntilPageIsDestroyed) {
   const auto domain = machine().create_domain(7);
   auto page = xen->map_ring(7);
   ASSERT_TRUE(page);
@@ -154,7 +156,7 @@ TEST_F(XenHypervisorTest, A22_TheRingIsGrant1AndLetGoWithItsOwner) {
   machine().machine().unmap_page(*theirs, std::nullopt);
   EXPECT_EQ(xen->map_ring(8).error(), EINVAL);
   EXPECT_EQ(xen->bind_interdomain(8, 1).has_value(), false);
-  xen.reset();  // the page keeps what it needs
+  xen.reset();  // the mapping stays valid without the XenHypervisor
   ours.set_features(7);
   page->reset();
   machine().destroy(7);
@@ -162,7 +164,7 @@ TEST_F(XenHypervisorTest, A22_TheRingIsGrant1AndLetGoWithItsOwner) {
   (void)domain;
 }
 
-TEST_F(XenHypervisorTest, A27_EventsComeOncePerUnmaskAndAskingNeverWaits) {
+TEST_F(XenHypervisorTest, A27_DeliversOneEventPerUnmaskWithoutBlocking) {
   const auto domain = machine().create_domain(7);
   const auto port = xen->bind_interdomain(7, domain.store_port);
   ASSERT_TRUE(port);
@@ -170,9 +172,9 @@ TEST_F(XenHypervisorTest, A27_EventsComeOncePerUnmaskAndAskingNeverWaits) {
   EXPECT_EQ(xen->next_pending(), *port) << "a new binding is pending";
   EXPECT_EQ(xen->next_pending(), std::nullopt);
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
-  EXPECT_EQ(xen->next_pending(), std::nullopt) << "masked";
+  EXPECT_EQ(xen->next_pending(), std::nullopt) << "the port should be masked";
   xen->unmask(*port);
-  EXPECT_EQ(xen->next_pending(), *port) << "kept meanwhile";
+  EXPECT_EQ(xen->next_pending(), *port) << "an event sent while masked should stay pending";
   xen->unmask(*port);
   EXPECT_FALSE(readable());
 
@@ -180,22 +182,23 @@ TEST_F(XenHypervisorTest, A27_EventsComeOncePerUnmaskAndAskingNeverWaits) {
   xen->notify(*port);
   EXPECT_TRUE(machine().machine().take_event(7, domain.store_port));
   xen->unbind(*port);
-  xen->notify(*port);  // harmless
-  EXPECT_TRUE(xen->bind_interdomain(7, domain.store_port)) << "free again";
+  xen->notify(*port);  // notifying an unbound port is harmless
+  EXPECT_TRUE(xen->bind_interdomain(7, domain.store_port))
+      << "the guest's port should be free again";
   xen.reset();
   machine().destroy(7);
 }
 
-TEST_F(XenHypervisorTest, F7_TheDomainExceptionIsBoundOnce) {
+TEST_F(XenHypervisorTest, F7_DomainExceptionCanBeBoundOnlyOnce) {
   const auto port = xen->bind_domain_exception();
   ASSERT_TRUE(port);
   EXPECT_EQ(xen->bind_domain_exception().error(), EEXIST);
-  EXPECT_EQ(xen->next_pending(), std::nullopt) << "what happened before is not reported";
+  EXPECT_EQ(xen->next_pending(), std::nullopt) << "earlier exceptions must not be reported";
   machine().raise_domain_exception();
   EXPECT_EQ(xen->next_pending(), *port);
 }
 
-TEST_F(XenHypervisorTest, AKeptDescriptorBringsItsPortsAlong) {
+TEST_F(XenHypervisorTest, InheritedDescriptorKeepsItsPorts) {
   const auto domain = machine().create_domain(7);
   const auto ring = xen->bind_interdomain(7, domain.store_port);
   const auto virq = xen->bind_domain_exception();
@@ -203,25 +206,26 @@ TEST_F(XenHypervisorTest, AKeptDescriptorBringsItsPortsAlong) {
   EXPECT_EQ(xen->next_pending(), *ring);
   machine().raise_domain_exception();
   EXPECT_EQ(xen->next_pending(), *virq);
-  // Both are masked now. More comes while nobody is there.
+  // Both ports are now masked. Another event arrives while the daemon is down.
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
   die_and_come_back();
   EXPECT_EQ(xen->next_pending(), std::nullopt);
-  EXPECT_EQ(xen->bind_interdomain(7, domain.store_port), *ring) << "the same, not a new one";
-  EXPECT_EQ(xen->next_pending(), *ring) << "unmasked, and nothing was lost";
-  EXPECT_EQ(xen->bind_domain_exception(), *virq) << "no EEXIST";
+  EXPECT_EQ(xen->bind_interdomain(7, domain.store_port), *ring)
+      << "should reuse the inherited port";
+  EXPECT_EQ(xen->next_pending(), *ring) << "claiming should unmask the port and keep its event";
+  EXPECT_EQ(xen->bind_domain_exception(), *virq) << "should reuse the inherited VIRQ binding";
   machine().raise_domain_exception();
   EXPECT_EQ(xen->next_pending(), *virq);
   xen->drop_unclaimed();
   xen->unmask(*ring);
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
-  EXPECT_EQ(xen->next_pending(), *ring) << "what is claimed stays";
+  EXPECT_EQ(xen->next_pending(), *ring) << "a claimed port must stay bound";
   EXPECT_EQ(xen->bind_domain_exception().error(), EEXIST);
   xen.reset();
   machine().destroy(7);
 }
 
-TEST_F(XenHypervisorTest, H8_AnEventChannelDeviceIsToldFromOtherDescriptors) {
+TEST_F(XenHypervisorTest, H8_DistinguishesEventChannelDeviceFromOtherDescriptors) {
   const auto domain = machine().create_domain(7);
   const auto ring = xen->bind_interdomain(7, domain.store_port);
   ASSERT_TRUE(ring);
@@ -229,7 +233,7 @@ TEST_F(XenHypervisorTest, H8_AnEventChannelDeviceIsToldFromOtherDescriptors) {
   EXPECT_TRUE(check_event_device(xen->event_fd()));
   xen->unmask(*ring);
   ASSERT_TRUE(machine().machine().send(7, domain.store_port));
-  EXPECT_EQ(xen->next_pending(), *ring) << "what is bound stays bound";
+  EXPECT_EQ(xen->next_pending(), *ring) << "the check must not unbind ports";
   int pipe[2] = {-1, -1};
   ASSERT_EQ(::pipe2(pipe, O_CLOEXEC), 0);
   const process::Descriptor in(pipe[0]);
@@ -238,12 +242,12 @@ TEST_F(XenHypervisorTest, H8_AnEventChannelDeviceIsToldFromOtherDescriptors) {
                                                          " is not an event-channel device"));
   EXPECT_EQ(check_event_device(-1),
             tl::unexpected(std::string("descriptor -1 is not open: Bad file descriptor")));
-  EXPECT_EQ(::fcntl(in.get(), F_GETFD), FD_CLOEXEC) << "it stays the caller's";
+  EXPECT_EQ(::fcntl(in.get(), F_GETFD), FD_CLOEXEC) << "the check must not close the descriptor";
   xen.reset();
   machine().destroy(7);
 }
 
-TEST_F(XenHypervisorTest, WhatNobodyClaimsOfAKeptDescriptorIsUnbound) {
+TEST_F(XenHypervisorTest, UnbindsUnclaimedInheritedPorts) {
   const auto domain = machine().create_domain(7);
   ASSERT_TRUE(xen->bind_interdomain(7, domain.store_port));
   ASSERT_TRUE(xen->bind_domain_exception());
@@ -256,7 +260,7 @@ TEST_F(XenHypervisorTest, WhatNobodyClaimsOfAKeptDescriptorIsUnbound) {
   machine().destroy(7);
 }
 
-TEST_F(XenHypervisorTest, WhatOthersHaveBoundIsNeitherClaimedNorUnbound) {
+TEST_F(XenHypervisorTest, IgnoresPortsBoundByOtherDescriptors) {
   const auto domain = machine().create_domain(7);
   auto other = XenHypervisor::open({});
   ASSERT_TRUE(other);
@@ -270,7 +274,7 @@ TEST_F(XenHypervisorTest, WhatOthersHaveBoundIsNeitherClaimedNorUnbound) {
   machine().destroy(7);
 }
 
-TEST_F(XenHypervisorTest, APortThatClosedWhileNobodyWasThereIsBoundAnew) {
+TEST_F(XenHypervisorTest, RebindsPortThatClosedDuringRestart) {
   const auto domain = machine().create_domain(7);
   const auto before = xen->bind_interdomain(7, domain.store_port);
   ASSERT_TRUE(before);
@@ -286,7 +290,7 @@ TEST_F(XenHypervisorTest, APortThatClosedWhileNobodyWasThereIsBoundAnew) {
   machine().destroy(7);
 }
 
-TEST_F(XenHypervisorTest, A24_TheOwnRingIsFoundWhereThePathsSay) {
+TEST_F(XenHypervisorTest, A24_MapsStoreDomainRingFromConfiguredPaths) {
   const auto own = xen->map_own_ring();
   ASSERT_TRUE(own) << std::strerror(own.error());
   EXPECT_EQ(own->remote_port, fakexen::kDom0StorePort);
@@ -300,10 +304,10 @@ TEST_F(XenHypervisorTest, A24_TheOwnRingIsFoundWhereThePathsSay) {
   protocol::RingPageView(elsewhere->page->bytes()).set_features(15);
   std::ifstream in(page);
   in.seekg(static_cast<std::streamoff>(protocol::kRingFeatures));
-  EXPECT_EQ(in.get(), 15) << "shared, not a copy";
+  EXPECT_EQ(in.get(), 15) << "the page should be a shared mapping";
 }
 
-TEST_F(XenHypervisorTest, A24_APortThatIsNoPortIsAnError) {
+TEST_F(XenHypervisorTest, A24_RejectsInvalidOrMissingStoreRingFiles) {
   const std::string page = file("kva", std::string(protocol::kRingPageSize, '\0'));
   for (const std::string text : {"", "0", "-1", "seven", "7x", "7 8", "4294967296", "\n7",
                                  "99999999999999999999999999999999"}) {
@@ -316,7 +320,7 @@ TEST_F(XenHypervisorTest, A24_APortThatIsNoPortIsAnError) {
   EXPECT_EQ(xen->map_own_ring().error(), ENOENT);
 }
 
-TEST_F(XenHypervisorTest, A26_TheDescriptorIsNotInherited) {
+TEST_F(XenHypervisorTest, A26_EventDescriptorIsCloseOnExec) {
   EXPECT_NE(::fcntl(xen->event_fd(), F_GETFD) & FD_CLOEXEC, 0);
 }
 

@@ -19,13 +19,13 @@ void Host::take_over() {
   wait_until_answering();
 }
 
-/// A daemon of this host may still be ending.
+/// Waits for the state lock, which a previous daemon on this host may hold until it has exited.
 void Host::await_lock() const {
   const std::string lock = dir() + "/state/.lock";
   const bool is_free = !std::filesystem::exists(lock) || support::eventually([&] {
     return process::FileLock::acquire_now(lock, "state").has_value();
   });
-  if (!is_free) throw std::runtime_error("somebody keeps " + lock);
+  if (!is_free) throw std::runtime_error("another process still holds " + lock);
 }
 
 void Host::start() {
@@ -68,7 +68,7 @@ void Host::kill_daemon() const {
     const pid_t pid = daemon();
     return pid > 0 && ::kill(pid, SIGKILL) == 0;
   });
-  if (!killed) throw std::runtime_error("there is no daemon to be killed");
+  if (!killed) throw std::runtime_error("cannot kill the daemon: it is not running");
 }
 
 void Host::signal_all(int number) const {
@@ -78,7 +78,7 @@ void Host::signal_all(int number) const {
 
 void Host::lose() {
   if (!supervisor_) return;
-  supervisor_->signal(SIGSTOP);  // it starts no other one
+  supervisor_->signal(SIGSTOP);  // so that it cannot restart the daemon
   if (const pid_t pid = daemon(); pid > 0) ::kill(pid, SIGKILL);
   supervisor_->kill9();
   supervisor_.reset();

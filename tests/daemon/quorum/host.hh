@@ -1,5 +1,6 @@
-// A machine that may run the shared store: its directories, its replicator, and the daemon below
-// its supervisor.
+// A simulated host that can serve the HA store. It has its own run directory, a fake replicator,
+// and a real vxenstored under a real supervisor. Failures to start or kill processes throw
+// std::runtime_error.
 #pragma once
 
 #include <sys/types.h>
@@ -16,38 +17,42 @@
 
 namespace vxs::test {
 
-/// The supervisor ends a daemon that is started again and says nothing for so long.
+/// The supervisor kills a restarted daemon that sends no message within this time.
 inline constexpr std::chrono::milliseconds kStartLimit{3000};
 
 class Host {
  public:
+  /// `remote` must outlive the host. `args` are extra arguments for vxenstored.
   explicit Host(Kept& kept, std::vector<std::string> args = {})
       : kept_(kept), args_(std::move(args)) {}
   ~Host() { lose(); }
   Host(const Host&) = delete;
   Host& operator=(const Host&) = delete;
 
-  /// Takes the store over: its journal is what others have of it. Returns when it answers.
+  /// Fails over to this host: replaces the local journal with the replicated one, starts the store,
+  /// and waits until the daemon replies to requests.
   void take_over();
-  /// A replicator, and the store as this host has it. Returns at once.
+  /// Starts a replicator and the supervisor with the existing local journal. Does not wait for the
+  /// daemon.
   void start();
   void wait_until_answering();
 
   [[nodiscard]] Replicator& replicator() { return *replicator_; }
   void end_replicator() { replicator_.reset(); }
   [[nodiscard]] support::ChildProcess& supervisor() { return *supervisor_; }
-  /// The daemon that runs now; 0: none.
+  /// Returns the pid of the current daemon, or 0 if no daemon is running.
   [[nodiscard]] pid_t daemon() const;
   void kill_daemon() const;
-  /// SIGSTOP and SIGCONT, of supervisor and daemon.
+  /// Sends a signal, such as SIGSTOP or SIGCONT, to both the supervisor and the daemon.
   void signal_all(int number) const;
-  /// All of it is dead at once.
+  /// Simulates a host crash by killing the supervisor, the daemon and the replicator.
   void lose();
 
   [[nodiscard]] support::WireClient client() const { return support::WireClient(socket()); }
   [[nodiscard]] std::string socket() const { return dir() + "/socket"; }
   [[nodiscard]] std::string journal() const { return dir() + "/journal"; }
   [[nodiscard]] const std::string& dir() const { return dir_.path(); }
+  /// Returns the log output of the supervisor and its daemons.
   [[nodiscard]] std::string output() const;
 
  private:

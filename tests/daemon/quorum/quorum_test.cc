@@ -1,5 +1,5 @@
-// --durability quorum, with a replicator of the test: what waits for grants, and what ends with
-// them.
+// Tests --durability quorum with a fake replicator: output waits for replication and a valid lease,
+// and the daemon exits if it loses the replicator.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -21,13 +21,13 @@ using support::WireClient;
 using support::zstrings;
 using testing::HasSubstr;
 
-/// Something that would come at once if nothing held it back.
+/// How long to wait before concluding that a reply or event is being held.
 constexpr auto kAWhile = 150ms;
 
 class Quorum : public testing::Test {
  protected:
   void TearDown() override {
-    if (HasFailure()) std::printf("the daemons said:\n%s\n", host_.output().c_str());
+    if (HasFailure()) std::printf("daemon output:\n%s\n", host_.output().c_str());
   }
 
   static void ask_read(WireClient& client, std::string_view path) {
@@ -37,7 +37,7 @@ class Quorum : public testing::Test {
     client.send(
         {.type = support::kWrite, .req_id = 1, .payload = zstrings({path}) + std::string(value)});
   }
-  /// Returns when the journal has the record.
+  /// Sends a write and waits until it is in the local journal, without waiting for the reply.
   void write_without_answer(WireClient& client, std::string_view path, std::string_view value) {
     const Seq before = host_.replicator().asked();
     ask_write(client, path, value);
@@ -54,7 +54,7 @@ class Quorum : public testing::Test {
   Host host_{kept_};
 };
 
-TEST_F(Quorum, RepliesReadsAndEventsWaitUntilOthersHaveTheRecord) {
+TEST_F(Quorum, RepliesAndEventsWaitForReplication) {
   host_.take_over();
   WireClient writer = host_.client();
   WireClient reader = host_.client();
@@ -65,9 +65,9 @@ TEST_F(Quorum, RepliesReadsAndEventsWaitUntilOthersHaveTheRecord) {
 
   host_.replicator().copy_nothing();
   ask_write(writer, "/a", "new");
-  EXPECT_FALSE(writer.receive(kAWhile).has_value()) << "others do not have it";
+  EXPECT_FALSE(writer.receive(kAWhile).has_value()) << "the write is not replicated yet";
   ask_read(reader, "/a");
-  EXPECT_FALSE(reader.receive(kAWhile).has_value()) << "what it says could be lost";
+  EXPECT_FALSE(reader.receive(kAWhile).has_value()) << "the new value could still be lost";
   EXPECT_FALSE(watcher.receive(kAWhile).has_value());
   host_.replicator().copy_again();
   EXPECT_EQ(writer.reply().error(), "");
@@ -75,7 +75,7 @@ TEST_F(Quorum, RepliesReadsAndEventsWaitUntilOthersHaveTheRecord) {
   EXPECT_EQ(watcher.receive()->type, support::kWatchEvent);
 }
 
-TEST_F(Quorum, EachAnswerWaitsForSlowGrants) {
+TEST_F(Quorum, EachWriteWaitsForSlowReplication) {
   host_.take_over();
   WireClient client = host_.client();
   host_.replicator().set_lag(100ms);
@@ -87,8 +87,9 @@ TEST_F(Quorum, EachAnswerWaitsForSlowGrants) {
   }
 }
 
-// The journal of this host has more than others know of, and nobody may see it before they do.
-TEST_F(Quorum, AfterAKillNobodyIsAnsweredFromWhatOthersMayNotHave) {
+// After the restart, the local journal contains a record that has not been replicated. No client
+// may see that record until it is.
+TEST_F(Quorum, RestartedDaemonDoesNotExposeUnreplicatedRecords) {
   host_.take_over();
   WireClient writer = host_.client();
   WireClient reader = host_.client();
@@ -107,7 +108,7 @@ TEST_F(Quorum, AfterAKillNobodyIsAnsweredFromWhatOthersMayNotHave) {
   EXPECT_EQ(writer.reply().error(), "");
 }
 
-TEST_F(Quorum, ADaemonThatHungAnswersNothingAfterItsGrant) {
+TEST_F(Quorum, StalledDaemonDoesNotReplyAfterLeaseExpires) {
   host_.take_over();
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "1"), "");
@@ -116,15 +117,15 @@ TEST_F(Quorum, ADaemonThatHungAnswersNothingAfterItsGrant) {
   ask_read(client, "/a");
   std::this_thread::sleep_for(kHold + 50ms);
   host_.signal_all(SIGCONT);
-  EXPECT_FALSE(client.receive(2 * kAWhile).has_value()) << "another host may serve the store";
+  EXPECT_FALSE(client.receive(2 * kAWhile).has_value()) << "another host may be the leader by now";
   EXPECT_TRUE(host_.supervisor().running());
-  // It was not another one's turn after all.
+  // No other host took over, so the lease is renewed.
   host_.replicator().connect();
   EXPECT_EQ(client.reply().payload, "1");
   EXPECT_EQ(write(client, "/a", "2"), "");
 }
 
-TEST_F(Quorum, AHostThatWasCutOffDoesNotTellWhatIsOldByNow) {
+TEST_F(Quorum, PartitionedHostDoesNotServeStaleReads) {
   host_.take_over();
   WireClient here = host_.client();
   ASSERT_EQ(write(here, "/a", "old"), "");
@@ -140,7 +141,7 @@ TEST_F(Quorum, AHostThatWasCutOffDoesNotTellWhatIsOldByNow) {
   EXPECT_TRUE(here.closed_by_peer(support::kPatience));
 }
 
-TEST_F(Quorum, WithoutItsReplicatorTheDaemonEndsAndSoDoesTheSupervisor) {
+TEST_F(Quorum, DaemonAndSupervisorExitWhenReplicatorIsLost) {
   host_.take_over();
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "1"), "");
@@ -155,8 +156,9 @@ TEST_F(Quorum, WithoutItsReplicatorTheDaemonEndsAndSoDoesTheSupervisor) {
   EXPECT_EQ(read(next, "/a"), "1");
 }
 
-// Seen: the daemon started another supervisor, and the two kept the state's lock.
-TEST_F(Quorum, SupervisorAndReplicatorThatDieTogetherLeaveNothingBehind) {
+// Regression test: the daemon started a replacement supervisor, and the two processes kept holding
+// the state lock.
+TEST_F(Quorum, SupervisorAndReplicatorCrashLeavesNoLockHolder) {
   host_.take_over();
   for (int i = 0; i < 3; ++i) {
     host_.supervisor().kill9();
@@ -167,7 +169,7 @@ TEST_F(Quorum, SupervisorAndReplicatorThatDieTogetherLeaveNothingBehind) {
   }
 }
 
-TEST_F(Quorum, NoDaemonStartsWithoutAReplicator) {
+TEST_F(Quorum, DaemonDoesNotStartWithoutReplicator) {
   host_.take_over();
   host_.supervisor().signal(SIGSTOP);
   host_.kill_daemon();
@@ -177,14 +179,14 @@ TEST_F(Quorum, NoDaemonStartsWithoutAReplicator) {
   EXPECT_THAT(host_.output(), HasSubstr("cannot connect to " + host_.dir() + "/lease"));
 }
 
-TEST_F(Quorum, AReplicatorOfAnotherStoreEndsTheDaemon) {
+TEST_F(Quorum, DaemonExitsIfReplicatorHasDifferentStore) {
   host_.take_over();
   host_.replicator().lie();
   expect_end(1);
   EXPECT_THAT(host_.output(), HasSubstr("they belong to different stores"));
 }
 
-TEST_F(Quorum, ADamagedJournalIsNotServed) {
+TEST_F(Quorum, RefusesToServeCorruptJournal) {
   host_.take_over();
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "a value that is damaged"), "");
@@ -197,7 +199,7 @@ TEST_F(Quorum, ADamagedJournalIsNotServed) {
   EXPECT_THAT(host_.output(), HasSubstr("is damaged"));
 }
 
-TEST_F(Quorum, AnOrderlyEndLeavesAllToTheNextHost) {
+TEST_F(Quorum, CleanShutdownReplicatesPendingWrites) {
   host_.take_over();
   WireClient client = host_.client();
   host_.replicator().copy_nothing();
@@ -213,8 +215,9 @@ TEST_F(Quorum, AnOrderlyEndLeavesAllToTheNextHost) {
   EXPECT_EQ(read(there, "/a"), "the last one");
 }
 
-// Bug: where the others' store was begun anew, what this host's Git had of it replaced that.
-TEST_F(Quorum, Bug_TheHistoryOfAnEarlierTermIsNotTheState) {
+// Regression test: after the replicated store was recreated, this host replaced it with the state
+// from its old Git history.
+TEST_F(Quorum, Bug_DoesNotRestoreStateFromHistoryOfEarlierTerm) {
   host_.take_over();
   {
     WireClient client = host_.client();
@@ -235,11 +238,11 @@ TEST_F(Quorum, Bug_TheHistoryOfAnEarlierTermIsNotTheState) {
   EXPECT_EQ(read(client, "/a"), "new");
 }
 
-TEST_F(Quorum, StatusSaysHowLongTheGrantHolds) {
+TEST_F(Quorum, StatusReportsRemainingLeaseTime) {
   host_.take_over();
   WireClient client = host_.client();
   std::string status;
-  // On a busy machine a grant may be over before the next one comes.
+  // On a busy machine, the lease may expire before it is renewed.
   EXPECT_TRUE(eventually([&] {
     status = client.call(support::kControl, zstrings({"vxs-status"})).payload;
     return testing::Matches(testing::ContainsRegex("lease-remaining-ms: [1-9][0-9]*\n"))(status);
@@ -247,7 +250,7 @@ TEST_F(Quorum, StatusSaysHowLongTheGrantHolds) {
   EXPECT_THAT(status, HasSubstr("durability: quorum\n"));
 }
 
-TEST_F(Quorum, ALiveUpdateGoesOnWithTheReplicator) {
+TEST_F(Quorum, LiveUpdateKeepsUsingReplicator) {
   host_.take_over();
   WireClient client = host_.client();
   ASSERT_EQ(write(client, "/a", "1"), "");

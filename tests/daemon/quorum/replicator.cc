@@ -37,14 +37,14 @@ process::Descriptor listen_at(const std::string& path) {
   process::Descriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
   if (::bind(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
       ::listen(socket.get(), 4) != 0) {
-    throw std::runtime_error("nobody can listen at " + path);
+    throw std::runtime_error("cannot listen on " + path);
   }
   return socket;
 }
 
 bool is_segment(const std::string& name) { return name.starts_with("segment-"); }
 
-/// Nothing if the file is gone.
+/// Reads the byte range [from, to) of a file. Returns nullopt if the file no longer exists.
 std::optional<std::string> read_from(const std::string& path, std::uint64_t from,
                                      std::uint64_t to) {
   std::ifstream file(path, std::ios::binary);
@@ -56,7 +56,8 @@ std::optional<std::string> read_from(const std::string& path, std::uint64_t from
   return bytes;
 }
 
-/// Bytes of a file that count now.
+/// Returns the number of bytes to replicate: the published length of a segment, or the size of a
+/// checkpoint. Returns 0 if the file no longer exists.
 std::uint64_t length_of(const std::string& directory, const std::string& name) {
   std::error_code gone;
   const std::uint64_t size = std::filesystem::file_size(directory + "/" + name, gone);
@@ -127,7 +128,7 @@ void Replicator::run() {
   }
 }
 
-/// False: the daemon died.
+/// Reads all pending requests from the daemon. Returns false if the daemon has exited.
 bool Replicator::hear() {
   for (;;) {
     Seq asked = 0;
@@ -138,14 +139,16 @@ bool Replicator::hear() {
   }
 }
 
-/// What the daemon asked for was published before, so that it is in the copy.
+/// Copies new journal data to the remote store, and returns whether the lease may be renewed. The
+/// daemon publishes a record before it requests replication, so the copy includes the requested
+/// record.
 bool Replicator::copy() {
   const Seq asked = asked_;
   const std::scoped_lock lock(kept_.mutex);
   if (!reaches_ || kept_.writer != this) return false;
   if (!copies_) return true;
   const auto names = names_in(journal_);
-  // The newest first: when a segment has records, the one before it is complete.
+  // Read the lengths newest first: once a segment has records, the previous segment is complete.
   std::map<std::string, std::uint64_t> lengths;
   for (auto name = names.rbegin(); name != names.rend(); ++name) {
     lengths[*name] = length_of(journal_, *name);
@@ -155,7 +158,7 @@ bool Replicator::copy() {
     std::string& file = kept_.files[name];
     if (length <= file.size()) continue;
     const auto more = read_from(journal_ + "/" + name, file.size(), length);
-    if (!more) return false;  // it went meanwhile
+    if (!more) return false;  // the file has just been deleted
     file += *more;
   }
   std::erase_if(kept_.files, [&](const auto& file) { return !lengths.contains(file.first); });

@@ -1,5 +1,5 @@
-// A replicator whose "other machines" are memory: it copies the journal, and grants what it copied.
-// Real ones are in tests/replication.
+// A fake vxenstored-replicate. It copies the journal to memory instead of etcd, and sends the
+// daemon a lease that covers the copied records. tests/replication tests the real replicator.
 #pragma once
 
 #include <atomic>
@@ -16,41 +16,43 @@
 
 namespace vxs::test {
 
-/// How long a grant holds after the copy was made that it is for.
+/// The length of a lease, measured from the start of the copy that it confirms.
 inline constexpr std::chrono::milliseconds kHold{400};
 
 class Replicator;
 
-/// What other machines have of one store.
+/// The replicated copy of one store, which stands in for etcd. `mutex` guards the other members.
 struct Kept {
   std::mutex mutex;
-  const Replicator* writer = nullptr;  ///< nobody else's copies are taken
+  const Replicator* writer = nullptr;  ///< only this replicator may update the copy
+  /// Journal files by name.
   std::map<std::string, std::string> files;
   Seq seq = 0;
 
-  /// From now on the last writer's copies are not taken.
+  /// Rejects all further updates from the current leader.
   void take_from_writer();
-  /// Writes a journal directory, which is empty or not there.
+  /// Writes the replicated files to `directory`, which must be empty or not exist.
   void restore(const std::string& directory);
 };
 
-/// Grants from its construction to its destruction, as the writer of `kept`.
+/// Makes itself the leader of `remote`, and serves leases from a background thread until it is
+/// destroyed. The public methods may be called while that thread runs.
 class Replicator {
  public:
   Replicator(Kept& kept, const std::string& run_dir);
   ~Replicator();
 
-  /// No copy arrives, and no grant follows, until connect().
+  /// Simulates a network partition: nothing is copied and no lease is sent until reconnect().
   void cut_off() { reaches_ = false; }
   void connect() { reaches_ = true; }
-  /// Grants go on, and name no record that is new, until copy_again().
+  /// Keeps renewing the lease, but replicates no new records until resume_copying().
   void copy_nothing() { copies_ = false; }
   void copy_again() { copies_ = true; }
-  /// Each copy takes so long.
+  /// Delays each copy by `lag`.
   void set_lag(std::chrono::milliseconds lag) { lag_ = lag; }
-  /// Grants records that nobody has.
+  /// Makes leases report a sequence number beyond the end of the journal.
   void lie() { lies_ = true; }
-  /// Up to where somebody waited last.
+  /// Returns the latest sequence number that the daemon has requested to be replicated.
   [[nodiscard]] Seq asked() const { return asked_; }
 
  private:

@@ -1,6 +1,7 @@
-// Many clients of a shared store whose daemons and hosts fail. What anybody was told stays true.
+// Runs many clients against an HA store while its daemons and hosts fail, and checks that no
+// acknowledged write is lost and no read is stale.
 //
-// VXS_FAULTS=n has n faults (default 15), VXS_SEED=n chooses them.
+// VXS_FAULTS=N sets the number of faults (default 15). VXS_SEED=N sets the random seed.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -33,8 +34,9 @@ std::uint64_t number_from(const char* variable, std::uint64_t otherwise) {
   return text != nullptr ? std::strtoull(text, nullptr, 10) : otherwise;
 }
 
-/// A node that one client writes, with numbers that grow. So each read is right if and only if it
-/// is not below what anybody knew when it began: a lost write and a stale read both are.
+/// Tracks a node to which a single client writes increasing numbers. A read is correct if and only
+/// if it returns at least the highest value that any client had observed when the read started.
+/// This detects both lost writes and stale reads.
 class Register {
  public:
   void know(std::uint64_t value) {
@@ -53,7 +55,8 @@ class Takeovers : public testing::Test {
   Takeovers() { writers_.fill(-1); }
   ~Takeovers() override { stop(); }
 
-  /// Writers leave the former host at once. Others stay as long as it lives, and ask it.
+  /// Directs new connections to `host`. Writers are disconnected from the previous host
+  /// immediately. Readers keep sending requests to it for as long as it runs.
   void serve_at(Host& host) {
     const std::scoped_lock lock(mutex_);
     socket_ = host.socket();
@@ -61,7 +64,8 @@ class Takeovers : public testing::Test {
     writers_.fill(-1);
     rests_ = false;
   }
-  /// A host on which a write waits tells nobody anything, whatever its grant says.
+  /// Pauses the writers. A pending write holds all of a host's replies regardless of its lease,
+  /// which would hide stale reads.
   void rest_from_writing() {
     rests_ = true;
     std::this_thread::sleep_for(50ms);
@@ -100,16 +104,16 @@ class Takeovers : public testing::Test {
         WireClient client = connect(self);
         try {
           while (!ends_) work(client);
-        } catch (const WireError&) {  // the outcome of the last request is not known
+        } catch (const WireError&) {  // the outcome of the last request is unknown
         }
         forget(self);
-      } catch (const WireError&) {  // nobody listens yet
+      } catch (const WireError&) {  // the daemon is not listening yet
         std::this_thread::sleep_for(5ms);
       }
     }
   }
 
-  /// Both nodes in one transaction.
+  /// Writes the register and its twin in one transaction.
   void write_next(WireClient& client, std::size_t which, std::uint64_t value) {
     const std::string path = "/register/" + std::to_string(which);
     for (std::string answer = "EAGAIN"; answer == "EAGAIN";) {
@@ -129,7 +133,7 @@ class Takeovers : public testing::Test {
     const std::uint64_t value = text == "ENOENT" ? 0 : std::stoull(text);
     if (value < known) ++violations_;
     registers_[which].know(value);
-    // A later read, and of a node that is never older.
+    // The twin is read later and is written in the same transaction, so it can never be older.
     const std::string twin = support::read(client, path + "/twin");
     if (value != 0 && (twin == "ENOENT" || std::stoull(twin) < value)) ++violations_;
   }
@@ -137,7 +141,7 @@ class Takeovers : public testing::Test {
   std::mutex mutex_;
   std::string socket_;
   std::array<Register, kWriters> registers_;
-  std::array<int, kWriters> writers_{};  ///< their descriptors; -1: none
+  std::array<int, kWriters> writers_{};  ///< the writers' sockets; -1 if not connected
   std::atomic<bool> rests_{false};
   std::atomic<std::uint64_t> operations_{0};
   std::atomic<std::uint64_t> violations_{0};
@@ -145,7 +149,7 @@ class Takeovers : public testing::Test {
   std::vector<std::thread> threads_;
 };
 
-TEST_F(Takeovers, WhatAnybodyWasToldIsTrueWhateverFails) {
+TEST_F(Takeovers, NoLostWritesOrStaleReadsUnderFaults) {
   const std::uint64_t seed = number_from("VXS_SEED", std::random_device()());
   const std::uint64_t faults = number_from("VXS_FAULTS", 15);
   SCOPED_TRACE("VXS_SEED=" + std::to_string(seed));
@@ -168,14 +172,14 @@ TEST_F(Takeovers, WhatAnybodyWasToldIsTrueWhateverFails) {
   };
   const std::vector<std::function<void()>> all{
       [&] { serving->kill_daemon(); },
-      [&] {  // and what it did last is not known elsewhere for a while
+      [&] {  // the daemon crashes, and its last records are replicated late
         serving->replicator().copy_nothing();
         std::this_thread::sleep_for(20ms);
         serving->kill_daemon();
         std::this_thread::sleep_for(200ms);
         serving->replicator().copy_again();
       },
-      [&] {  // nor ever, because the host dies, too
+      [&] {  // the daemon and then the host crash, so the last records are never replicated
         serving->replicator().copy_nothing();
         std::this_thread::sleep_for(20ms);
         serving->kill_daemon();
@@ -183,17 +187,17 @@ TEST_F(Takeovers, WhatAnybodyWasToldIsTrueWhateverFails) {
         serving->lose();
         move([](Host&) {});
       },
-      [&] {
+      [&] {  // the host crashes
         serving->lose();
         move([](Host&) {});
       },
-      [&] {  // it hangs, and wakes when another one serves
+      [&] {  // the host stalls, and resumes after another host has become the leader
         rest_from_writing();
         serving->replicator().cut_off();
         serving->signal_all(SIGSTOP);
         move([](Host& former) { former.signal_all(SIGCONT); });
       },
-      [&] {  // others do not hear of it, and it lives on
+      [&] {  // the host is partitioned but keeps running
         rest_from_writing();
         serving->replicator().cut_off();
         move([](Host&) {});
@@ -202,11 +206,11 @@ TEST_F(Takeovers, WhatAnybodyWasToldIsTrueWhateverFails) {
     const std::uint64_t before = operations_;
     all[i < all.size() ? i : random() % all.size()]();
     ASSERT_TRUE(support::eventually([&] { return operations_ > before + kClients; }))
-        << "nobody is served: " << serving->output();
+        << "clients make no progress: " << serving->output();
     std::this_thread::sleep_for(std::chrono::milliseconds(random() % 100));
   }
   stop();
-  EXPECT_EQ(violations_, 0U) << "of " << operations_;
+  EXPECT_EQ(violations_, 0U) << "in " << operations_ << " operations";
   std::printf("%llu operations, %llu faults\n", static_cast<unsigned long long>(operations_),
               static_cast<unsigned long long>(faults));
 }

@@ -1,4 +1,4 @@
-// Accounts alone: what is counted, what fits, who rests.
+// Unit tests for Accounts: usage accounting, quota checks and throttling.
 #include "daemon/server/accounts.hh"
 
 #include <gmock/gmock.h>
@@ -43,7 +43,7 @@ class AccountsTest : public testing::Test {
   std::shared_ptr<Account> guest = accounts.open({5, 1}, limits);
 };
 
-TEST_F(AccountsTest, Limits_G2_FitExactlyAndZeroIsUnlimited) {
+TEST_F(AccountsTest, G2_LimitsAreInclusiveAndZeroIsUnlimited) {
   limit(Quota::kWatches, 3);
   guest->add_watches(2, 0);
   EXPECT_TRUE(guest->fits(Quota::kWatches, 1));
@@ -55,7 +55,7 @@ TEST_F(AccountsTest, Limits_G2_FitExactlyAndZeroIsUnlimited) {
   EXPECT_FALSE(guest->allows(Quota::kNodePermissions, 6));
 }
 
-TEST_F(AccountsTest, Outstanding_G5_AtTheLimitTheRingRestsAndBelowItGoesOn) {
+TEST_F(AccountsTest, G5_ThrottlesAtOutstandingLimitAndResumesBelowIt) {
   std::vector<daemon::Cause> causes;
   for (int i = 0; i < 19; ++i) causes.push_back(std::make_shared<RequestInFlight>(guest));
   EXPECT_THAT(settled(), IsEmpty());
@@ -65,13 +65,13 @@ TEST_F(AccountsTest, Outstanding_G5_AtTheLimitTheRingRestsAndBelowItGoesOn) {
   EXPECT_THAT(settled(), IsEmpty());
   const daemon::Cause also_held = causes.back();
   causes.pop_back();
-  EXPECT_THAT(settled(), IsEmpty());  // something still waits for it
+  EXPECT_THAT(settled(), IsEmpty());  // also_held still references the request
   causes.pop_back();
   EXPECT_THAT(settled(), ElementsAre("resume 5"));
   EXPECT_EQ(guest->level(Quota::kOutstanding).highest, 20U);
 }
 
-TEST_F(AccountsTest, Memory_G6_IsTheSumOfItsParts) {
+TEST_F(AccountsTest, G6_MemoryUsageIsSumOfComponents) {
   guest->add_nodes(2, 100);
   guest->add_watches(1, 20);
   guest->add_transactions(1, 300);
@@ -85,21 +85,22 @@ TEST_F(AccountsTest, Memory_G6_IsTheSumOfItsParts) {
   EXPECT_EQ(guest->level(Quota::kTransactions).highest, 1U);
 }
 
-TEST_F(AccountsTest, Memory_G6_AboveTheLimitItRestsWhileSomethingIsQueued) {
+TEST_F(AccountsTest, G6_ThrottlesAboveMemoryLimitOnlyWhileOutputIsQueued) {
   limit(Quota::kMemory, 1000);
   guest->add_nodes(1, 990);
   guest->add_queued(10);
-  EXPECT_EQ(guest->blocked(), 0);  // exactly the limit
+  EXPECT_EQ(guest->blocked(), 0);  // exactly at the limit
   guest->add_queued(1);
   EXPECT_EQ(guest->blocked(), daemon::kPauseMemory);
   EXPECT_THAT(settled(), ElementsAre("pause 5"));
   guest->add_queued(-11);
   EXPECT_THAT(settled(), ElementsAre("resume 5"));
-  guest->add_nodes(1, 5000);  // a gift (G4): it must be able to remove it
+  // Nodes assigned by dom0 (G4) must not throttle the guest, or it could never remove them.
+  guest->add_nodes(1, 5000);
   EXPECT_THAT(settled(), IsEmpty());
 }
 
-TEST_F(AccountsTest, SoftMemory_G6_WarnsOnceIn10Seconds) {
+TEST_F(AccountsTest, G6_SoftMemoryLimitWarnsOncePer10Seconds) {
   limit(Quota::kSoftMemory, 1000);
   guest->add_nodes(1, 1000);
   EXPECT_THAT(observer.warnings, IsEmpty());
@@ -116,16 +117,16 @@ TEST_F(AccountsTest, SoftMemory_G6_WarnsOnceIn10Seconds) {
   EXPECT_EQ(guest->level(Quota::kSoftMemory).refused, 3U);
 }
 
-TEST_F(AccountsTest, Hit_G6_IsCountedAlwaysAndLoggedOnceIn10Seconds) {
+TEST_F(AccountsTest, G6_CountsEveryQuotaHitButLogsOncePer10Seconds) {
   for (int i = 0; i < 1000; ++i) guest->hit(Quota::kNodes);
   EXPECT_EQ(guest->level(Quota::kNodes).refused, 1000U);
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("domain 5 exceeded its nodes quota")));
   const auto other = accounts.open({6, 1}, limits);
-  other->hit(Quota::kNodes);  // each domain has its own line
+  other->hit(Quota::kNodes);  // the rate limit is per domain
   EXPECT_EQ(observer.warnings.size(), 2U);
 }
 
-TEST_F(AccountsTest, Credits_E13_PauseAtZeroAndComeBackWithTime) {
+TEST_F(AccountsTest, E13_ThrottlesAtZeroCreditsUntilTheyRefill) {
   clock.now_us = 10'000'000;
   for (Seq seq = 1; seq <= 4; ++seq) guest->lose_credit(clock.now_us, seq);
   EXPECT_EQ(guest->blocked(), 0);
@@ -142,20 +143,20 @@ TEST_F(AccountsTest, Credits_E13_PauseAtZeroAndComeBackWithTime) {
   EXPECT_EQ(accounts.next_us(), std::nullopt);
   clock.now_us += 3600'000'000;
   accounts.advance(0);
-  EXPECT_EQ(guest->credits(), Account::kCredits);  // no more than the burst
+  EXPECT_EQ(guest->credits(), Account::kCredits);  // capped at the burst size
 }
 
-TEST_F(AccountsTest, Credits_E13_WhoHasNoRingHasNone) {
+TEST_F(AccountsTest, E13_CreditsDoNotApplyWithoutRing) {
   const auto dom0 = std::make_shared<Account>(accounts, Owner{0, 0});
   for (Seq seq = 1; seq <= 100; ++seq) dom0->lose_credit(clock.now_us, seq);
   EXPECT_EQ(dom0->blocked(), 0);
 }
 
-TEST_F(AccountsTest, Journal_AShareOfWhatIsLeftAndThenRestUntilSomeIsFreed) {
+TEST_F(AccountsTest, ThrottlesAfterJournalShareIsUsedUntilSpaceIsFreed) {
   const auto quiet = accounts.open({6, 1}, limits);
   guest->wrote(400'000, 500'000);
   EXPECT_FALSE(accounts.journal_is_short());
-  guest->wrote(10, 500'001);  // short from here on
+  guest->wrote(10, 500'001);  // the journal is now more than half full
   EXPECT_TRUE(accounts.journal_is_short());
   EXPECT_EQ(accounts.journal_share(), (kBudget / 8 * 5 - 500'001) / 2);
   guest->wrote(accounts.journal_share() - 11, 600'000);
@@ -165,7 +166,7 @@ TEST_F(AccountsTest, Journal_AShareOfWhatIsLeftAndThenRestUntilSomeIsFreed) {
   EXPECT_THAT(settled(), ElementsAre("pause 5"));
   quiet->wrote(100, 650'000);
   EXPECT_EQ(quiet->blocked(), 0);
-  accounts.advance(600'000);  // freed: shared out again
+  accounts.advance(600'000);  // space was freed, so the shares are recalculated
   EXPECT_THAT(settled(), ElementsAre("resume 5"));
   guest->wrote(accounts.journal_share(), 610'000);
   EXPECT_THAT(settled(), ElementsAre("pause 5"));
@@ -174,7 +175,7 @@ TEST_F(AccountsTest, Journal_AShareOfWhatIsLeftAndThenRestUntilSomeIsFreed) {
   EXPECT_FALSE(accounts.journal_is_short());
 }
 
-TEST_F(AccountsTest, Journal_ThoseWhoWriteMuchLeaveThreeEighthsOfItToOthers) {
+TEST_F(AccountsTest, HeavyWritersLeaveThreeEighthsOfJournalFree) {
   std::vector<std::shared_ptr<Account>> guests{guest};
   for (DomId domid = 6; domid < 106; ++domid) guests.push_back(accounts.open({domid, 1}, limits));
   std::uint64_t bytes = kBudget / 2 + 1;
@@ -191,26 +192,27 @@ TEST_F(AccountsTest, Journal_ThoseWhoWriteMuchLeaveThreeEighthsOfItToOthers) {
   EXPECT_GE(bytes, kBudget / 8 * 5 - 101 * 100);
 }
 
-TEST_F(AccountsTest, G4_ARecordIsLookedAtBeforeItIsAppended) {
+TEST_F(AccountsTest, G4_ChecksJournalSpaceBeforeAppend) {
   const auto quiet = accounts.open({6, 1}, limits);
   using Room = daemon::Accounts::Room;
   EXPECT_EQ(accounts.room_for(*guest, 600'000, 125'000), Room::kFits);
   EXPECT_EQ(accounts.room_for(*guest, 600'000, 200'000), Room::kLater);
   EXPECT_EQ(accounts.room_for(*guest, 700'000, 125'000), Room::kNever);
-  // Short: the share decides, and a small record is never too much for it.
+  // When space is low, the guest's share applies, but its first small record always fits.
   guest->wrote(1, 600'000);
   EXPECT_EQ(accounts.room_for(*guest, 10'000, 600'000), Room::kFits);
   EXPECT_EQ(accounts.room_for(*guest, 30'000, 600'000), Room::kLater);
   guest->wrote(10'000, 650'000);
   EXPECT_EQ(accounts.room_for(*guest, 5'000, 650'000), Room::kLater);
-  // Who wrote little does not wait for what the others use up.
+  // A guest that has written little is not held up by the usage of other guests.
   EXPECT_EQ(accounts.room_for(*quiet, 30'000, 650'000), Room::kFits);
-  EXPECT_EQ(accounts.room_for(*quiet, 8'000, 749'000), Room::kLater) << "the rest is for others";
+  EXPECT_EQ(accounts.room_for(*quiet, 8'000, 749'000), Room::kLater)
+      << "the remaining space is reserved";
 }
 
-TEST_F(AccountsTest, G3_GuestsDoNotGetFarAheadOfHistory) {
+TEST_F(AccountsTest, G3_ThrottlesGuestsWhenHistoryLags) {
   const auto quiet = accounts.open({6, 1}, limits);
-  accounts.owe_history(1, kBudget);  // nobody follows the journal
+  accounts.owe_history(1, kBudget);  // ignored until the first history_reached()
   accounts.advance(0);
   EXPECT_FALSE(accounts.journal_is_short());
   accounts.history_reached(1);
@@ -226,7 +228,7 @@ TEST_F(AccountsTest, G3_GuestsDoNotGetFarAheadOfHistory) {
   EXPECT_THAT(settled(), ElementsAre("resume 5"));
 }
 
-TEST_F(AccountsTest, Owners_C13_LivesOfOneDomidAreNotMixed) {
+TEST_F(AccountsTest, C13_IncarnationsOfOneDomidHaveSeparateAccounts) {
   store::PermTable table;
   store::TreeStats stats;
   const auto list = [&](DomId domid, Incarnation life) {
@@ -248,7 +250,7 @@ TEST_F(AccountsTest, Owners_C13_LivesOfOneDomidAreNotMixed) {
   EXPECT_EQ(accounts.open_of(5), guest.get());
   EXPECT_THAT(accounts.check(head.tree()), IsEmpty());
 
-  accounts.close({5, 1});  // G10: its nodes go by their removal, not before
+  accounts.close({5, 1});  // G10: the account remains until its nodes are removed
   EXPECT_EQ(accounts.open_of(5), nullptr);
   ASSERT_NE(accounts.find({5, 1}), nullptr);
   const store::Change removal{
@@ -258,12 +260,12 @@ TEST_F(AccountsTest, Owners_C13_LivesOfOneDomidAreNotMixed) {
   EXPECT_THAT(accounts.check(head.tree()), IsEmpty());
 
   guest.reset();
-  const auto next = accounts.open({5, 3}, limits);  // nothing inherited
+  const auto next = accounts.open({5, 3}, limits);  // inherits no usage
   EXPECT_EQ(next->level(Quota::kNodes).now, 0U);
   EXPECT_EQ(next->level(Quota::kMemory).now, 0U);
 }
 
-TEST_F(AccountsTest, Check_H2_SaysWhatIsCountedWrongly) {
+TEST_F(AccountsTest, H2_CheckReportsAccountingMismatch) {
   store::PermTable table;
   store::TreeStats stats;
   const std::vector<protocol::PermEntry> entries{{.domid = 0}};
@@ -277,10 +279,10 @@ TEST_F(AccountsTest, Check_H2_SaysWhatIsCountedWrongly) {
       ElementsAre("domain 5: node accounting mismatch: recorded 1 (30 bytes), actual 0 (0 bytes)"));
 }
 
-TEST_F(AccountsTest, I10_E13_WhoPaysAndWhoRestsIsTraced) {
+TEST_F(AccountsTest, I10_E13_TracesCreditChargesAndThrottling) {
   observer.listen(logging::TraceSwitch::kWrl);
   for (Seq seq = 1; seq <= 5; ++seq) guest->lose_credit(clock.now_us, seq);
-  guest->lose_credit(clock.now_us, 5);  // paid for already
+  guest->lose_credit(clock.now_us, 5);  // commit 5 was already charged
   EXPECT_THAT(observer.traced,
               ElementsAre(HasSubstr("5 charged for commit 1,"), HasSubstr("credits left: 3"),
                           HasSubstr("credits left: 2"), HasSubstr("credits left: 1"),
@@ -292,7 +294,7 @@ TEST_F(AccountsTest, I10_E13_WhoPaysAndWhoRestsIsTraced) {
   (void)settled();
   EXPECT_THAT(observer.traced, ElementsAre("5 throttled: credits", "5 resumed"));
   observer.traced.clear();
-  accounts.advance(kBudget / 8 * 5 - 500);  // a share of 500 bytes
+  accounts.advance(kBudget / 8 * 5 - 500);  // leaves a share of 500 bytes
   guest->wrote(500, kBudget / 8 * 5 - 500);
   (void)settled();
   EXPECT_THAT(observer.traced,
@@ -300,20 +302,20 @@ TEST_F(AccountsTest, I10_E13_WhoPaysAndWhoRestsIsTraced) {
                           "5 throttled: journal"));
 }
 
-TEST_F(AccountsTest, Highest_H2_IsOfGuestsOnlyAndCanBeReset) {
+TEST_F(AccountsTest, H2_PeakUsageCoversOnlyGuestsAndCanBeReset) {
   accounts.open({6, 1}, limits)->add_watches(70, 0);
   guest->add_watches(50, 0);
   guest->add_watches(-40, 0);
   accounts.open({0, 0}, limits)->add_watches(1000, 0);
   EXPECT_EQ(accounts.highest(Quota::kWatches), 70U);
   accounts.close({6, 1});
-  EXPECT_EQ(accounts.highest(Quota::kWatches), 70U);  // remembered
+  EXPECT_EQ(accounts.highest(Quota::kWatches), 70U);  // the peak outlives the account
   accounts.reset_highest();
   EXPECT_EQ(accounts.highest(Quota::kWatches), 10U);
   EXPECT_EQ(guest->level(Quota::kWatches).highest, 10U);
 }
 
-TEST_F(AccountsTest, Pause_AClosedAccountIsNoLongerSettled) {
+TEST_F(AccountsTest, ClosedAccountReportsNoThrottleChanges) {
   guest->lose_credit(clock.now_us, 1);
   std::vector<daemon::Cause> causes;
   for (int i = 0; i < 20; ++i) causes.push_back(std::make_shared<RequestInFlight>(guest));
@@ -324,10 +326,11 @@ TEST_F(AccountsTest, Pause_AClosedAccountIsNoLongerSettled) {
   EXPECT_EQ(guest->level(Quota::kOutstanding).now, 0U);
 }
 
-// Bug: it rested for ever, for nobody gave credits to one that had been closed.
-TEST_F(AccountsTest, Bug_AnAccountThatIsOpenedAgainOwesNothing) {
+// Regression test: a reopened account stayed throttled indefinitely, because closed accounts do not
+// regain credits.
+TEST_F(AccountsTest, Bug_ReopenedAccountHasFullCredits) {
   limit(Quota::kSoftMemory, 1000);
-  guest->add_nodes(1, 2000);  // they keep the account
+  guest->add_nodes(1, 2000);  // the nodes keep the account alive after close()
   for (Seq seq = 1; seq <= 10; ++seq) guest->lose_credit(clock.now_us, seq);
   EXPECT_EQ(guest->blocked(), daemon::kPauseCredits);
   accounts.close({5, 1});

@@ -1,5 +1,6 @@
-// Slow watchers: throttling, coalescing, expiry and memory limits (daemon/server/backpressure.hh).
-// tests/daemon/rings/event_model_test.cc checks the same rule on random workloads.
+// Tests the handling of slow watchers: throttling, coalescing, expiry and memory limits
+// (daemon/server/backpressure.hh). tests/daemon/rings/event_model_test.cc checks the same rules on
+// random workloads.
 #include <algorithm>
 
 #include "tests/daemon/quota/quota_fixture.hh"
@@ -40,7 +41,7 @@ class SlowWatcher : public QuotaTest {
     EXPECT_EQ(watch(watcher, path, "t"), "OK");
     return watcher;
   }
-  /// A name that makes each event about 250 bytes long.
+  /// Returns a node name that makes each event about 250 bytes long.
   static std::string long_name(int number) {
     return std::to_string(number) + std::string(200, 'n');
   }
@@ -88,7 +89,7 @@ TEST_F(SlowWatcher, D15_EventsDoNotExpireWhileTheGuestKeepsReading) {
   EXPECT_THAT(take(driver), ElementsAre("event /shared/device t"));
 }
 
-TEST_F(SlowWatcher, D15_ExpiryIsLoggedButIsNotAHostProblem) {
+TEST_F(SlowWatcher, D15_ExpiryIsLoggedButIsNotHostProblem) {
   auto& stalled = watching(make_guest(7));
   ASSERT_EQ(write(dom0, "/shared/a", ""), "OK");
   advance(21 * kSecond);
@@ -98,7 +99,7 @@ TEST_F(SlowWatcher, D15_ExpiryIsLoggedButIsNotAHostProblem) {
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("has not read its ring for 20 s")));
 }
 
-TEST_F(SlowWatcher, G5_FloodIsReplacedByItsDeepestCommonAncestorAndOtherEventsStay) {
+TEST_F(SlowWatcher, G5_CoalescesFloodIntoDeepestCommonAncestorAndKeepsOtherEvents) {
   auto& neighbour = make_guest(6);
   int round = 0;
   for (Connection* watcher : {&dom0_ring(), &connect(), &make_guest(7)}) {
@@ -130,7 +131,7 @@ TEST_F(SlowWatcher, G5_FloodIsReplacedByItsDeepestCommonAncestorAndOtherEventsSt
   check();
 }
 
-TEST_F(SlowWatcher, G5_WatchesThatShareATokenAreCoalescedSeparatelyAndStayRelative) {
+TEST_F(SlowWatcher, G5_WatchesWithSameTokenAreCoalescedSeparatelyAndStayRelative) {
   auto& driver = make_guest(7);
   ASSERT_EQ(set_perms(dom0, "/local/domain/7", {"b7"}), "OK");
   watching(watching(driver, "a"), "b");
@@ -153,7 +154,7 @@ TEST_F(SlowWatcher, G5_SustainedFloodIsCoalescedEvenIfTheWatcherKeepsUp) {
   EXPECT_EQ(events_of_a_burst(), 200U);
 }
 
-TEST_F(SlowWatcher, G5_QueuedReplacementAbsorbsTheRestOfTheFlood) {
+TEST_F(SlowWatcher, G5_QueuedCoalescedEventAbsorbsRestOfFlood) {
   auto& watcher = watching(connect());
   for (int i = 0; i < 5; ++i) flood(guest, "/shared/front", 300);
   EXPECT_EQ(level(guest, Quota::kOutstanding).now, 1U) << "coalescing does not release the request";
@@ -175,7 +176,7 @@ TEST_F(SlowWatcher, G6_OtherClientsEventsDoNotBlockTheWatchersRequests) {
   EXPECT_FALSE(kernel.is_backed_up());
 }
 
-TEST_F(SlowWatcher, D16_FloodsMakeRoomForOtherEventsWithinASmallQuota) {
+TEST_F(SlowWatcher, D16_CoalescesFloodsToFitOtherEventsInSmallQuota) {
   auto& driver = watching(make_guest(7));
   set_quota(7, "memory", 20'000);
   Texts expected;
@@ -215,7 +216,7 @@ TEST_F(SlowWatcher, D16_DropsAreAHostProblemOnlyIfTheGuestReadsItsRing) {
   EXPECT_THAT(observer.warnings, Contains(HasSubstr("memory quota exceeded")));
 }
 
-TEST_F(SlowWatcher, A14_Dom0WatcherThatReadsThrottlesDom0WritersAndLosesNothing) {
+TEST_F(SlowWatcher, A14_SlowDom0WatcherThrottlesDom0WritersAndLosesNoEvents) {
   auto& watcher = watching(connect());
   std::size_t read = 0;
   for (int i = 0; i < 10'000; ++i) {
@@ -246,7 +247,7 @@ TEST_F(SlowWatcher, A14_StalledDom0WatcherReleasesWritersAndIsReportedAtTheLimit
   EXPECT_THAT(observer.warnings, ElementsAre(HasSubstr("reached the limit of 1 MiB")));
 }
 
-TEST_F(SlowWatcher, A14_NewClientsWaitForACongestedWatcherButNotForLong) {
+TEST_F(SlowWatcher, A14_CongestedWatcherThrottlesNewClientsOnlyBriefly) {
   auto& watcher = watching(connect());
   flood(dom0, "/shared/devices", 3000);
   auto& newcomer = connect();
@@ -282,7 +283,7 @@ TEST_F(SlowWatcher, G5_GuestCannotRaiseAnAlertWithItsOwnWatches) {
   }
   for (int i = 0; i < 10; ++i) ASSERT_EQ(write(guest, fmt::format("/shared/{}", i), ""), "OK");
   EXPECT_GT(losses().coalesced, 0U);
-  EXPECT_EQ(losses().floods.count, 0U) << "the writer is not to blame";
+  EXPECT_EQ(losses().floods.count, 0U) << "the writer must not be reported as flooding";
 
   (void)take(hostile);
   set_quota(6, "memory", level(hostile, Quota::kMemory).now + 10'000);
@@ -322,7 +323,7 @@ TEST_F(SlowWatcher, G5_GuestsNeverThrottleDom0) {
 }
 
 // A queue that coalescing cannot shrink must not be rewritten for each event.
-TEST_F(SlowWatcher, G7_FloodCostsTheSameBehindALongQueue) {
+TEST_F(SlowWatcher, G7_FloodCostIsIndependentOfQueueLength) {
   auto& watcher = watching(make_guest(7));
   const auto cost = [&] {
     return cpu_us([&] {
@@ -349,7 +350,7 @@ class SlowJournal : public CoreTest {
   }
 };
 
-TEST_F(SlowJournal, G7_RecordIsNotDeliveredWhileItsLastEventsWaitBehindALaterRecord) {
+TEST_F(SlowJournal, G7_RecordIsUndeliveredWhileItsEventsWaitBehindLaterRecord) {
   auto& dom0 = connect();
   auto& watcher = connect();
   domains.apply(store::DomainKnown{.domid = 5});

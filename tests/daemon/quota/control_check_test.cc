@@ -1,5 +1,6 @@
-// CONTROL check finds what is wrong (conformance H2): each kind of difference is planted once, by
-// the interfaces there are. What the tree counts of itself cannot be made wrong from outside.
+// Tests that CONTROL check detects inconsistencies (conformance H2). Each test injects one kind of
+// mismatch through public interfaces. The tree's internal counters are not covered, because they
+// cannot be corrupted from outside.
 #include "tests/daemon/quota/quota_fixture.hh"
 
 namespace vxs::test {
@@ -14,7 +15,7 @@ class ControlCheck : public QuotaTest {
     EXPECT_EQ(watch(guest, "/local/domain/5", "t"), "OK");
     check();
   }
-  /// The reply says it, and so does the log.
+  /// Expects `finding` in both the reply and the error log.
   void expect_found(const std::string& finding) {
     observer.errors.clear();
     EXPECT_EQ(control({"check"}), finding + "\n");
@@ -22,7 +23,7 @@ class ControlCheck : public QuotaTest {
   }
 };
 
-TEST_F(ControlCheck, H2_SaysThatANodeIsNewerThanTheStore) {
+TEST_F(ControlCheck, H2_ReportsGenerationAboveLatestSeq) {
   ASSERT_EQ(write(dom0, "/new", "1"), "OK");
   ASSERT_EQ(write(dom0, "/new", "2"), "OK");
   const Seq newest = head.seq();
@@ -33,7 +34,7 @@ TEST_F(ControlCheck, H2_SaysThatANodeIsNewerThanTheStore) {
   check();
 }
 
-TEST_F(ControlCheck, H2_SaysWhichNodesAreAccountedWrongly) {
+TEST_F(ControlCheck, H2_ReportsNodeAccountingMismatch) {
   guest.account->add_nodes(1, 30);
   observer.errors.clear();
   EXPECT_THAT(control({"check"}), HasSubstr("domain 5: node accounting mismatch: recorded 2 ("));
@@ -43,7 +44,7 @@ TEST_F(ControlCheck, H2_SaysWhichNodesAreAccountedWrongly) {
   check();
 }
 
-TEST_F(ControlCheck, H2_SaysWhichWatchesAreAccountedWrongly) {
+TEST_F(ControlCheck, H2_ReportsWatchAccountingMismatch) {
   guest.account->add_watches(1, 10);
   expect_found(
       "domain 5: accounting mismatch: recorded watches 2 (26 bytes), transactions 0 (0 bytes), "
@@ -52,7 +53,7 @@ TEST_F(ControlCheck, H2_SaysWhichWatchesAreAccountedWrongly) {
   check();
 }
 
-TEST_F(ControlCheck, H2_SaysWhichTransactionsAreAccountedWrongly) {
+TEST_F(ControlCheck, H2_ReportsTransactionAccountingMismatch) {
   guest.account->add_transactions(1, 100);
   expect_found(
       "domain 5: accounting mismatch: recorded watches 1 (16 bytes), transactions 1 (100 bytes), "
@@ -61,7 +62,7 @@ TEST_F(ControlCheck, H2_SaysWhichTransactionsAreAccountedWrongly) {
   check();
 }
 
-TEST_F(ControlCheck, H2_SaysWhichQueueIsAccountedWrongly) {
+TEST_F(ControlCheck, H2_ReportsQueueAccountingMismatch) {
   guest.account->add_queued(10);
   expect_found(
       "domain 5: accounting mismatch: recorded watches 1 (16 bytes), transactions 0 (0 bytes), "

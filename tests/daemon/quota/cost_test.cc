@@ -1,5 +1,5 @@
-// What one guest within its quotas makes everybody pay: work is counted, or compared with other
-// work that is known to be cheap.
+// Tests that a guest within its quotas cannot make the daemon do excessive work. Each test either
+// counts operations or compares CPU time with that of a workload known to be cheap.
 #include <ctime>
 
 #include "tests/daemon/quota/quota_fixture.hh"
@@ -11,7 +11,7 @@ using testing::ElementsAre;
 
 class Cost : public QuotaTest {
  protected:
-  // "data/a/a", of so many components.
+  // Returns a path of the form "data/a/a" with `levels` components.
   static std::string chain(int levels) {
     std::string path = "data";
     for (int i = 1; i < levels; ++i) path += "/a";
@@ -26,16 +26,16 @@ class Cost : public QuotaTest {
     action();
     return server.watches().questions() - before;
   }
-  // Processor time, whoever else runs.
+  // Returns the CPU time of `action`, which excludes time used by other processes.
   template <class Action>
   static std::clock_t cost(const Action& action) {
     const std::clock_t before = std::clock();
     action();
     return std::clock() - before;
   }
-  // The limit is above what is right by some times, because the same work takes twice the time
-  // beside a load on the caches, and below what the bug cost. An instrumented build does the work,
-  // and measures its instruments.
+  // Callers choose a limit that is several times the expected cost, because cache contention can
+  // double the time, but still below the cost with the bug. Sanitizer builds run the workload and
+  // skip the comparison, because instrumentation dominates the time.
   static void expect_less(std::clock_t spent, std::clock_t limit) {
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
     EXPECT_LT(spent, limit);
@@ -45,10 +45,10 @@ class Cost : public QuotaTest {
   }
 };
 
-// Bug: each removal of a transaction looked at all watches below it, also those that had heard of
-// another removal below: 700 within each other took seconds.
-TEST_F(Cost, Bug_D11_OfRemovalsWithinEachOtherOneTellsWhatIsBelow) {
-  constexpr int kLevels = 20;  // whose events are one portion
+// Regression test: each removal in a transaction visited every watch below it, including those that
+// a deeper removal had already fired. 700 nested removals took seconds.
+TEST_F(Cost, Bug_D11_NestedRemovalsCheckEachWatchOnce) {
+  constexpr int kLevels = 20;  // small enough for the events to fit in one batch
   for (int i = 0; i < 20; ++i) {
     const std::string path = chain(kLevels) + "/" + std::to_string(i);
     ASSERT_EQ(write(guest, path, ""), "OK");
@@ -58,10 +58,10 @@ TEST_F(Cost, Bug_D11_OfRemovalsWithinEachOtherOneTellsWhatIsBelow) {
   for (int levels = kLevels; levels > 0; --levels) ASSERT_EQ(remove(chain(levels), id), "OK");
   (void)take(guest);
   EXPECT_EQ(questions([&] { begin(guest, wire::kTransactionEnd, zstrings({"T"}), id); }), 20U);
-  EXPECT_EQ(take(guest).size(), 21U) << "one event each, and OK";
+  EXPECT_EQ(take(guest).size(), 21U) << "expected one event per watch and the reply";
 }
 
-TEST_F(Cost, Watch_D11_WhatIsToldBelowComesWithTheFirstRemovalAboveIt) {
+TEST_F(Cost, D11_FirstRemovalOfAncestorFiresDescendantWatches) {
   for (const auto* path : {"d/a/x", "d/a/y", "d/b"}) {
     ASSERT_EQ(write(guest, path, ""), "OK");
     ASSERT_EQ(watch(guest, path, "t"), "OK");
@@ -75,8 +75,9 @@ TEST_F(Cost, Watch_D11_WhatIsToldBelowComesWithTheFirstRemovalAboveIt) {
   EXPECT_THAT(take(guest), ElementsAre("event d/a/y t", "event d/a/x t", "event d/b t", "OK"));
 }
 
-// Bug: END went over every node on the way to every missing path that was read, by its whole path.
-TEST_F(Cost, Bug_D11_EndCostsNoMoreThanTheReadsBeforeIt) {
+// Regression test: TRANSACTION_END visited every ancestor of every missing path that the
+// transaction had read, and looked up each one by its full path.
+TEST_F(Cost, Bug_D11_CommitCostIsProportionalToReads) {
   ASSERT_EQ(watch(dom0, "/elsewhere", "t"), "OK");
   const auto id = start(guest);
   ASSERT_EQ(write(guest, "x", "", id), "OK");
@@ -87,8 +88,9 @@ TEST_F(Cost, Bug_D11_EndCostsNoMoreThanTheReadsBeforeIt) {
   expect_less(cost([&] { ASSERT_EQ(end(guest, id), "OK"); }), 4 * reads);
 }
 
-// Bug: each removal of one node went over all that earlier ones had taken from below it.
-TEST_F(Cost, Bug_D13_WhatIsGoneIsNotLookedAtAgain) {
+// Regression test: each removal of a node revisited all the descendants that earlier removals had
+// already deleted.
+TEST_F(Cost, Bug_D13_RepeatedRemovalSkipsDeletedNodes) {
   ASSERT_EQ(watch(dom0, "/elsewhere", "t"), "OK");
   const auto id = start(dom0);
   const auto requests = cost([&] {
@@ -103,9 +105,9 @@ TEST_F(Cost, Bug_D13_WhatIsGoneIsNotLookedAtAgain) {
   expect_less(cost([&] { ASSERT_EQ(end(dom0, id), "OK"); }), 4 * requests);
 }
 
-// Bug: the nodes below a removed one were counted by their whole paths: 990 within each other cost
-// seventeen times what as many beside each other do, and nothing was charged for it.
-TEST_F(Cost, Bug_E10_ARemovalInATransactionCostsItsNodesAndNotTheirDepth) {
+// Regression test: the descendants of a removed node were counted by full path. Removing 990 nested
+// nodes cost 17 times as much as removing 990 siblings, and the guest was not charged for it.
+TEST_F(Cost, Bug_E10_RemovalCostDependsOnNodeCountNotDepth) {
   set_quota(5, "nodes", 2000);
   ASSERT_EQ(write(guest, chain(900), ""), "OK");
   for (int i = 0; i < 900; ++i) {
@@ -123,8 +125,9 @@ TEST_F(Cost, Bug_E10_ARemovalInATransactionCostsItsNodesAndNotTheirDepth) {
   expect_less(removals("data"), 10 * removals("flat"));
 }
 
-// Bug: whoever watches "/" under many tokens made every write on the host look at each of them.
-TEST_F(Cost, Bug_D8_WatchesOfWhoMayNotHearCostOthersNothingEach) {
+// Regression test: if a guest watched "/" with many tokens, every write on the host had to check
+// each of those watches.
+TEST_F(Cost, Bug_D8_WatchesWithoutReadAccessDoNotSlowWrites) {
   const auto writes = [&] {
     return cost([&] {
       for (int i = 0; i < 2000; ++i) ASSERT_EQ(write(dom0, "/a/b", ""), "OK");

@@ -1,4 +1,5 @@
-// Who waits for whom: outstanding requests, expiry, credits, guarded transactions.
+// Tests fairness between clients: outstanding requests, event expiry, conflict credits and guarded
+// transactions.
 #include <memory>
 
 #include "tests/daemon/quota/quota_fixture.hh"
@@ -20,7 +21,7 @@ class Fairness : public QuotaTest {
   }
 };
 
-TEST_F(Fairness, Outstanding_G5_TwentyUnreadEventsOfAnotherRingStopTheWriter) {
+TEST_F(Fairness, G5_TwentyEventsUnreadByAnotherGuestThrottleWriter) {
   auto& stuck = make_guest(6);
   allow_everybody("/shared");
   ASSERT_EQ(watch(stuck, "/shared", "t"), "OK");
@@ -34,16 +35,16 @@ TEST_F(Fairness, Outstanding_G5_TwentyUnreadEventsOfAnotherRingStopTheWriter) {
   server.apply_pauses();
   EXPECT_TRUE(rings.paused[5]);
   EXPECT_FALSE(rings.paused.contains(6));
-  EXPECT_EQ(write(dom0, "/shared/dom0", ""), "OK");  // never stopped
+  EXPECT_EQ(write(dom0, "/shared/dom0", ""), "OK");  // dom0 is not throttled
   const auto first = protocol::decode_frame(stuck.outbox.sendable());
-  stuck.outbox.sent(first.consumed);  // one is read
+  stuck.outbox.sent(first.consumed);  // the watcher reads one event
   server.apply_pauses();
   EXPECT_FALSE(rings.paused[5]);
   EXPECT_TRUE(guest.ready());
   check();
 }
 
-TEST_F(Fairness, Outstanding_G5_OwnEventsAndInitialEventsDoNotCount) {
+TEST_F(Fairness, G5_OwnAndInitialEventsAreNotOutstanding) {
   allow_everybody("/shared");
   ASSERT_EQ(watch(guest, "/shared", "t"), "OK");
   for (int i = 0; i < 40; ++i) {
@@ -54,7 +55,7 @@ TEST_F(Fairness, Outstanding_G5_OwnEventsAndInitialEventsDoNotCount) {
   EXPECT_EQ(level(guest, Quota::kOutstanding).now, 0U);
 }
 
-TEST_F(Fairness, Bug_G5_StalledSocketThrottlesTheWriterUntilTheTimeoutAndLosesNothing) {
+TEST_F(Fairness, Bug_G5_StalledSocketThrottlesWriterUntilTimeoutAndLosesNoEvents) {
   allow_everybody("/shared");
   auto& idle = connect();
   for (const char* path : {"/shared", "/other"}) {
@@ -66,7 +67,7 @@ TEST_F(Fairness, Bug_G5_StalledSocketThrottlesTheWriterUntilTheTimeoutAndLosesNo
   EXPECT_EQ(written, 20);
   std::vector<daemon::Connection*> sockets;
   const auto pass = [&](std::int64_t time) {
-    server.delivery().take_dirty(sockets);  // its socket is full
+    server.delivery().take_dirty(sockets);  // nothing is sent, as if the socket were full
     clock.now_us += time;
     (void)server.tick();
   };
@@ -81,19 +82,21 @@ TEST_F(Fairness, Bug_G5_StalledSocketThrottlesTheWriterUntilTheTimeoutAndLosesNo
   EXPECT_EQ(take(idle), expected);
   EXPECT_FALSE(idle.is_closing());
   ASSERT_TRUE(write_if_ready(guest, "/shared/x", ""));
-  EXPECT_THAT(take(idle), ElementsAre("event /shared/x /shared")) << "it is up to date";
+  EXPECT_THAT(take(idle), ElementsAre("event /shared/x /shared"))
+      << "the watcher should have caught up";
   check();
 }
 
-// Bug: a front-end that did not read its ring let its driver domain write 20 times in 20 s.
-TEST_F(Fairness, Bug_G6_ARingThatTakesNothingForASecondHoldsNobody) {
+// Regression test: a frontend that did not read its ring limited its driver domain to 20 writes
+// every 20 s.
+TEST_F(Fairness, Bug_G6_RingStalledForOneSecondStopsThrottlingWriters) {
   auto& stuck = make_guest(6);
   allow_everybody("/shared");
   ASSERT_EQ(watch(stuck, "/shared", "t"), "OK");
   (void)take(stuck);
   std::vector<daemon::Connection*> ignored;
   const auto pass = [&](std::int64_t time) {
-    server.delivery().take_dirty_rings(ignored);  // the ring is full
+    server.delivery().take_dirty_rings(ignored);  // nothing is sent, as if the ring were full
     clock.now_us += time;
     (void)server.tick();
   };
@@ -110,7 +113,7 @@ TEST_F(Fairness, Bug_G6_ARingThatTakesNothingForASecondHoldsNobody) {
   for (; written < 5000; ++written) ASSERT_TRUE(write_on()) << written;
   const auto memory = static_cast<std::size_t>(level(stuck, Quota::kMemory).now);
   EXPECT_LE(memory, 64U * 1024 + 4096);
-  // It reads again, and is waited for again.
+  // Once the watcher reads again, its unread events throttle the writer again.
   (void)take(stuck);
   for (written = 0; write_on(); ++written) ASSERT_LT(written, 20);
   check();
@@ -132,7 +135,7 @@ TEST_F(Fairness, Bug_G5_SlowGuestReceivesEveryEventFromDom0) {
   EXPECT_THAT(take(slow), ElementsAre("event /shared/x t"));
 }
 
-TEST_F(Fairness, Bug_G5_WhoHasManyWatchesHearsOfASingleChangeAtEachOfThem) {
+TEST_F(Fairness, Bug_G5_SingleChangeFiresEachOfManyWatches) {
   constexpr std::size_t kWatches = 600;
   auto& reader = make_guest(6);
   set_quota(6, "watches", kWatches);
@@ -147,8 +150,8 @@ TEST_F(Fairness, Bug_G5_WhoHasManyWatchesHearsOfASingleChangeAtEachOfThem) {
   EXPECT_THAT(events, Each(StartsWith("event /shared/x ")));
 }
 
-// Bug: a guest's long transaction waited for its own guard.
-TEST_F(Fairness, Bug_G7_ALongTransactionEndsThoughAnotherGuestWritesWhatItReadInEachPass) {
+// Regression test: a guest's large transaction was blocked by its own guard.
+TEST_F(Fairness, Bug_G7_LargeTransactionCommitsDespiteContinuousWritesToReadSet) {
   auto& other = make_guest(6);
   allow_everybody("/shared");
   const auto id = start(guest);
@@ -162,13 +165,13 @@ TEST_F(Fairness, Bug_G7_ALongTransactionEndsThoughAnotherGuestWritesWhatItReadIn
     (void)write_if_ready(other, "/shared", std::to_string(passes));
   } while (!server.prepare(guest, end, payload));
   EXPECT_EQ(other.waits_for(), daemon::Connection::Wait::kAdmission)
-      << "it waits for the last move";
+      << "the other guest should wait for the final rebase";
   server.handle(guest, end, payload);
   EXPECT_NE(guest.waits_for(), daemon::Connection::Wait::kAdmission);
   EXPECT_THAT(take(guest), ElementsAre("OK"));
 }
 
-TEST_F(Fairness, Outstanding_G5_UnreadRepliesCountAndTheLimitIsTheDomainsOwn) {
+TEST_F(Fairness, G5_UnreadRepliesCountTowardsPerDomainOutstandingLimit) {
   set_quota(5, "outstanding", 3);
   for (int i = 0; i < 3; ++i) begin(guest, wire::kRead, zstrings({"none"}));
   EXPECT_FALSE(guest.ready());
@@ -179,14 +182,14 @@ TEST_F(Fairness, Outstanding_G5_UnreadRepliesCountAndTheLimitIsTheDomainsOwn) {
   EXPECT_FALSE(rings.paused[5]);
 }
 
-TEST_F(Fairness, Events_D15_ExpireAfter20SecondsAndTheWriterGoesOn) {
+TEST_F(Fairness, D15_EventsExpireAfter20SecondsAndWriterResumes) {
   auto& stuck = make_guest(6);
   allow_everybody("/shared");
   ASSERT_EQ(watch(stuck, "/shared", "t"), "OK");
   (void)take(stuck);
   while (write_if_ready(guest, "/shared/" + std::to_string(clock.now_us), "")) clock.now_us += 1;
   std::vector<daemon::Connection*> rings;
-  server.delivery().take_dirty_rings(rings);  // the ring was full
+  server.delivery().take_dirty_rings(rings);  // nothing is sent, as if the ring were full
   clock.now_us += 19'900'000;
   (void)server.tick();
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 0U);
@@ -199,7 +202,7 @@ TEST_F(Fairness, Events_D15_ExpireAfter20SecondsAndTheWriterGoesOn) {
   check();
 }
 
-TEST_F(Fairness, Events_D15_ThoseOfSocketsAndPrivilegedRingsNeverExpire) {
+TEST_F(Fairness, D15_EventsForSocketsAndPrivilegedRingsNeverExpire) {
   daemon::Connection::Peer peer;
   peer.id = 77;
   peer.ring = true;
@@ -213,7 +216,7 @@ TEST_F(Fairness, Events_D15_ThoseOfSocketsAndPrivilegedRingsNeverExpire) {
   EXPECT_THAT(take(socket), ElementsAre("event /w t"));
 }
 
-TEST_F(Fairness, Events_D14_IdenticalOnesOfAStuckGuestMergeAndHoldOneRequest) {
+TEST_F(Fairness, D14_IdenticalEventsMergeAndHoldOneRequest) {
   auto& stuck = make_guest(6);
   allow_everybody("/shared");
   ASSERT_EQ(watch(stuck, "/shared", "t"), "OK");
@@ -224,7 +227,7 @@ TEST_F(Fairness, Events_D14_IdenticalOnesOfAStuckGuestMergeAndHoldOneRequest) {
   EXPECT_EQ(level(guest, Quota::kOutstanding).now, 0U);
 }
 
-TEST_F(Fairness, Outstanding_G5_AGoneReaderSetsTheWriterFree) {
+TEST_F(Fairness, G5_DisablingWatcherUnthrottlesWriter) {
   auto& stuck = make_guest(6);
   allow_everybody("/shared");
   ASSERT_EQ(watch(stuck, "/shared", "t"), "OK");
@@ -237,20 +240,21 @@ TEST_F(Fairness, Outstanding_G5_AGoneReaderSetsTheWriterFree) {
   check();
 }
 
-TEST_F(Fairness, Credits_E13_WritesThatMakeDom0LoseCostOneEach) {
+TEST_F(Fairness, E13_EachConflictWithDom0CostsOneCredit) {
   allow_everybody("/shared");
   for (int i = 0; i < 2; ++i) {
     const auto id = start(dom0);
     ASSERT_EQ(read(dom0, "/shared", id), std::to_string(i));
     ASSERT_EQ(write(guest, "/shared", "x"), "OK");
-    ASSERT_EQ(write(guest, "/shared", std::to_string(i + 1)), "OK");  // one loss, one credit
+    // one conflict costs one credit
+    ASSERT_EQ(write(guest, "/shared", std::to_string(i + 1)), "OK");
     ASSERT_EQ(write(dom0, "/result", "", id), "OK");
     ASSERT_EQ(end(dom0, id), "EAGAIN");
   }
   EXPECT_EQ(guest.account->credits(), 3);
 }
 
-TEST_F(Fairness, Credits_E13_AtZeroTheRingRestsUntilIncomeReturns) {
+TEST_F(Fairness, E13_RingIsThrottledUntilCreditsRefill) {
   for (Seq seq = 1; seq <= 5; ++seq) guest.account->lose_credit(clock.now_us, seq);
   EXPECT_FALSE(guest.ready());
   server.apply_pauses();
@@ -263,7 +267,7 @@ TEST_F(Fairness, Credits_E13_AtZeroTheRingRestsUntilIncomeReturns) {
   EXPECT_TRUE(guest.ready());
 }
 
-TEST_F(Fairness, Credits_E13_AGuestCannotMakeAnotherPayForItsOwnNodes) {
+TEST_F(Fairness, E13_ConflictOnWritersOwnNodeCostsNoCredit) {
   auto& reader = make_guest(6);
   ASSERT_EQ(write(guest, "state", "0"), "OK");
   ASSERT_EQ(set_perms(guest, "state", {"n5", "r6"}), "OK");
@@ -282,9 +286,9 @@ TEST_F(Fairness, Credits_E13_AGuestCannotMakeAnotherPayForItsOwnNodes) {
   EXPECT_EQ(reader.account->credits(), 5);
 }
 
-// Bug: each transaction that lost by a commit cost the writer a credit, so that a guest with ten
-// open had another one rest after a single write.
-TEST_F(Fairness, Bug_E13_ACommitCostsOneCreditHoweverManyLoseByIt) {
+// Regression test: a commit cost its writer one credit for every transaction that it made fail, so
+// a guest with ten open transactions could get another guest throttled after a single write.
+TEST_F(Fairness, Bug_E13_CommitCostsAtMostOneCredit) {
   auto& reader = make_guest(6);
   allow_everybody("/shared");
   const auto lose_by = [&](int writes) {
@@ -307,8 +311,9 @@ TEST_F(Fairness, Bug_E13_ACommitCostsOneCreditHoweverManyLoseByIt) {
   EXPECT_EQ(guest.account->credits(), 3);
 }
 
-// Bug: a guest could hold a transaction open for ever and have others pay when it lost.
-TEST_F(Fairness, Bug_E13_OnlyYoungTransactionsOfGuestsAreProtected) {
+// Regression test: a guest could keep a transaction open indefinitely, and other guests were
+// charged when it failed.
+TEST_F(Fairness, Bug_E13_ConflictWithOldGuestTransactionCostsNoCredit) {
   auto& reader = make_guest(6);
   allow_everybody("/shared");
   const auto lose_after = [&](daemon::Connection& loser, std::int64_t age_us) {
@@ -322,18 +327,19 @@ TEST_F(Fairness, Bug_E13_OnlyYoungTransactionsOfGuestsAreProtected) {
   };
   EXPECT_EQ(lose_after(reader, 50'001), 5);
   EXPECT_EQ(lose_after(reader, 40'000), 4);
-  EXPECT_EQ(lose_after(dom0, 10'000'000), 4) << "five again, and one lost";
+  EXPECT_EQ(lose_after(dom0, 10'000'000), 4) << "should refill to 5 credits and then lose one";
 }
 
-// The bar: dom0's transaction of 8 requests on a node that 16 guests hammer.
-TEST_F(Fairness, Starvation_J3_Dom0CommitsWithin10TriesAnd1SecondWhile16GuestsHammer) {
+// The target: dom0 can commit a transaction of 8 requests on a node that 16 guests write
+// continuously.
+TEST_F(Fairness, J3_Dom0CommitsWithin10TriesAnd1SecondAgainst16Writers) {
   std::vector<daemon::Connection*> guests;
   for (DomId domid = 20; domid < 36; ++domid) guests.push_back(&make_guest(domid));
   allow_everybody("/hot");
   const std::int64_t began = clock.now_us;
   std::uint64_t writes = 0;
   const auto hammer = [&] {
-    clock.now_us += 500;  // one round of the loop
+    clock.now_us += 500;  // one loop iteration
     for (auto* one : guests) {
       if (write_if_ready(*one, "/hot", std::to_string(++writes))) continue;
     }
@@ -363,7 +369,7 @@ TEST_F(Fairness, Starvation_J3_Dom0CommitsWithin10TriesAnd1SecondWhile16GuestsHa
   EXPECT_GT(server.admission().delayed_writes(), 0U);
 }
 
-TEST_F(Fairness, Guard_DelaysOnlyGuestWritesToWhatWasObservedAndAtMost50Milliseconds) {
+TEST_F(Fairness, GuardDelaysOnlyConflictingGuestWritesForAtMost50Ms) {
   allow_everybody("/hot");
   allow_everybody("/cold");
   for (int i = 0; i < 3; ++i) {
@@ -394,7 +400,7 @@ TEST_F(Fairness, Guard_DelaysOnlyGuestWritesToWhatWasObservedAndAtMost50Millisec
   EXPECT_EQ(end(dom0, id, "F"), "OK");
 }
 
-TEST_F(Fairness, Guard_EndsWithItsTransactionAndHeldWritesGoWithTheirRing) {
+TEST_F(Fairness, GuardEndsWithTransactionAndHeldWritesAreDroppedWithRing) {
   allow_everybody("/hot");
   for (int i = 0; i < 3; ++i) {
     const auto id = start(dom0);
@@ -412,7 +418,7 @@ TEST_F(Fairness, Guard_EndsWithItsTransactionAndHeldWritesGoWithTheirRing) {
     const auto mine = start(third);
     EXPECT_EQ(write(third, "/hot", "in a transaction", mine), "OK");
     begin(third, wire::kTransactionEnd, zstrings({"T"}), mine);
-    EXPECT_TRUE(take(third).empty());  // held as well
+    EXPECT_TRUE(take(third).empty());  // the commit is held too
     return &third;
   }();
   server.reset_ring(other);
@@ -427,7 +433,7 @@ TEST_F(Fairness, Guard_EndsWithItsTransactionAndHeldWritesGoWithTheirRing) {
   EXPECT_TRUE(other.ready());
 }
 
-TEST_F(Fairness, Guard_AGuestNeverGainsByLosing) {
+TEST_F(Fairness, GuestTransactionIsNotGuardedAfterConflicts) {
   auto& loser = make_guest(6);
   allow_everybody("/hot");
   for (int i = 0; i < 5; ++i) {

@@ -1,4 +1,5 @@
-// Every row of table G at its limit and one above it, by a guest's own requests.
+// Tests each quota in section G of docs/internals/conformance.md at its limit and one above it,
+// using requests from a guest.
 #include <algorithm>
 #include <set>
 #include <sstream>
@@ -14,8 +15,8 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-TEST_F(QuotaTest, Nodes_G2_TheThousandthIsAllowedTheNextIsEnospc) {
-  for (int i = 1; i < 1000; ++i) {  // its home is the first
+TEST_F(QuotaTest, G2_NodeQuotaAllows1000Nodes) {
+  for (int i = 1; i < 1000; ++i) {  // the domain path is the first node
     const bool allowed = level(guest, Quota::kNodes).now < 1000;
     ASSERT_EQ(mkdir(guest, "d" + std::to_string(i % 10) + "/" + std::to_string(i / 10)),
               allowed ? "OK" : "ENOSPC");
@@ -27,12 +28,12 @@ TEST_F(QuotaTest, Nodes_G2_TheThousandthIsAllowedTheNextIsEnospc) {
   EXPECT_EQ(write(guest, "d1/0", "rewriting goes on"), "OK");  // G4
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"d1/0"})), "OK");
   EXPECT_EQ(mkdir(guest, "more"), "OK");
-  EXPECT_EQ(write(dom0, "/local/domain/5/d2/by-dom0", ""), "OK");  // counts, is not refused
+  EXPECT_EQ(write(dom0, "/local/domain/5/d2/by-dom0", ""), "OK");  // counted, but not rejected
   EXPECT_EQ(level(guest, Quota::kNodes).now, 1001U);
   check();
 }
 
-TEST_F(QuotaTest, Nodes_G10_J5_J24_StayRightThroughFailuresAbortsGiftsAndDeath) {
+TEST_F(QuotaTest, G10_J5_J24_NodeCountStaysCorrectAfterErrorsAbortsChownAndRelease) {
   set_quota(5, "nodes", 4);
   EXPECT_EQ(mkdir(guest, "a/b/c"), "OK");
   EXPECT_EQ(mkdir(guest, "d"), "ENOSPC");
@@ -42,10 +43,12 @@ TEST_F(QuotaTest, Nodes_G10_J5_J24_StayRightThroughFailuresAbortsGiftsAndDeath) 
   EXPECT_EQ(end(guest, id, "F"), "OK");
   EXPECT_EQ(level(guest, Quota::kNodes).now, 4U);
   auto& other = make_guest(6);
-  EXPECT_EQ(set_perms(dom0, "/local/domain/5/a/b", {"n6"}), "OK");  // moves the count (G4)
+  // the node now counts for domain 6 (G4)
+  EXPECT_EQ(set_perms(dom0, "/local/domain/5/a/b", {"n6"}), "OK");
   EXPECT_EQ(level(guest, Quota::kNodes).now, 3U);
   EXPECT_EQ(level(other, Quota::kNodes).now, 2U);
-  EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/local/domain/5/a"})), "OK");  // several owners
+  // removes nodes of both owners
+  EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/local/domain/5/a"})), "OK");
   EXPECT_EQ(level(guest, Quota::kNodes).now, 1U);
   EXPECT_EQ(level(other, Quota::kNodes).now, 1U);
   check();
@@ -56,10 +59,10 @@ TEST_F(QuotaTest, Nodes_G10_J5_J24_StayRightThroughFailuresAbortsGiftsAndDeath) 
   check();
 }
 
-TEST_F(QuotaTest, Watches_G2_L20_The128thIsAllowedTheNextIsEnospc) {
+TEST_F(QuotaTest, G2_L20_WatchQuotaAllows128Watches) {
   for (int i = 0; i < 128; ++i) ASSERT_EQ(watch(guest, "w", std::to_string(i)), "OK");
   EXPECT_EQ(watch(guest, "w", "128"), "ENOSPC");
-  EXPECT_EQ(watch(guest, "w", "127"), "EEXIST");  // B9: before the quota
+  EXPECT_EQ(watch(guest, "w", "127"), "EEXIST");  // B9: duplicates are checked before the quota
   EXPECT_EQ(call(guest, wire::kUnwatch, zstrings({"w", "0"})), "OK");
   EXPECT_EQ(watch(guest, "w", "128"), "OK");
   EXPECT_EQ(level(guest, Quota::kWatches).highest, 128U);
@@ -68,7 +71,7 @@ TEST_F(QuotaTest, Watches_G2_L20_The128thIsAllowedTheNextIsEnospc) {
   check();
 }
 
-TEST_F(QuotaTest, Transactions_G2_E10_TheTenthIsAllowedTheNextIsEnospc) {
+TEST_F(QuotaTest, G2_E10_TransactionQuotaAllows10Transactions) {
   std::uint32_t last = 0;
   for (int i = 0; i < 10; ++i) last = start(guest);
   EXPECT_EQ(call(guest, wire::kTransactionStart, zstrings({""})), "ENOSPC");
@@ -77,22 +80,23 @@ TEST_F(QuotaTest, Transactions_G2_E10_TheTenthIsAllowedTheNextIsEnospc) {
   check();
 }
 
-TEST_F(QuotaTest, TransactionNodes_G2_E10_The1024thIsAllowedTheNextIsEnospcAndPoisons) {
+TEST_F(QuotaTest, G2_E10_Accessing1025NodesPoisonsTransaction) {
   const auto id = start(guest);
-  for (int i = 0; i < 1023; ++i) {  // and the home, which decides about what is missing
+  // the 1024th is the domain path, as the nearest existing ancestor
+  for (int i = 0; i < 1023; ++i) {
     ASSERT_EQ(read(guest, "n" + std::to_string(i), id), "ENOENT");
   }
   EXPECT_EQ(write(guest, "/local/domain/5", "known", id), "OK");
   EXPECT_EQ(read(guest, "n1023", id), "ENOSPC");
   EXPECT_EQ(read(guest, "n5", id), "ENOENT");
   EXPECT_EQ(end(guest, id), "ENOMEM");  // B13
-  EXPECT_EQ(end(guest, id), "ENOENT");  // gone
+  EXPECT_EQ(end(guest, id), "ENOENT");  // the transaction has ended
   EXPECT_EQ(level(guest, Quota::kTransactionNodes).highest, 1024U);
   EXPECT_EQ(level(guest, Quota::kTransactionNodes).refused, 1U);
   check();
 }
 
-TEST_F(QuotaTest, NodePermissions_G2_B8_2_FiveAreAllowedSixAreEnospc) {
+TEST_F(QuotaTest, G2_B8_2_PermissionQuotaAllows5Entries) {
   ASSERT_EQ(mkdir(guest, "a"), "OK");
   EXPECT_EQ(set_perms(guest, "a", {"n5", "r1", "r2", "r3", "r4"}), "OK");
   EXPECT_EQ(set_perms(guest, "a", {"n5", "r1", "r2", "r3", "r4", "r6"}), "ENOSPC");
@@ -100,7 +104,7 @@ TEST_F(QuotaTest, NodePermissions_G2_B8_2_FiveAreAllowedSixAreEnospc) {
   EXPECT_EQ(set_perms(dom0, "/local/domain/5/a", {"n5", "r1", "r2", "r3", "r4", "r6"}), "OK");
 }
 
-TEST_F(QuotaTest, NodeSize_G2_G3_2048AreAllowed2049AreEnospc) {
+TEST_F(QuotaTest, G2_G3_NodeSizeQuotaAllows2048Bytes) {
   EXPECT_EQ(write(guest, "a", std::string(2048 - 24, 'x')), "OK");
   EXPECT_EQ(write(guest, "a", std::string(2048 - 23, 'x')), "ENOSPC");
   EXPECT_EQ(write(dom0, "/local/domain/5/a", std::string(4000, 'x')), "OK");
@@ -113,7 +117,7 @@ TEST_F(QuotaTest, NodeSize_G2_G3_2048AreAllowed2049AreEnospc) {
   check();
 }
 
-TEST_F(QuotaTest, PathMax_G1_C5_IsTheDomainsOwn) {
+TEST_F(QuotaTest, G1_C5_PathMaxIsPerDomain) {
   EXPECT_EQ(write(guest, std::string(200, 'x'), ""), "OK");
   set_quota(5, "path-max", 100);
   EXPECT_EQ(write(guest, std::string(100, 'x'), ""), "OK");
@@ -122,10 +126,11 @@ TEST_F(QuotaTest, PathMax_G1_C5_IsTheDomainsOwn) {
   EXPECT_EQ(write(make_guest(6), std::string(101, 'x'), ""), "OK");
 }
 
-TEST_F(QuotaTest, Memory_G6_G7_WriteAndWatchAreEnomemOneByteAboveTheLimit) {
+TEST_F(QuotaTest, G6_G7_WriteAndWatchFailOneByteAboveMemoryQuota) {
   const auto used = level(guest, Quota::kMemory).now;
   const std::uint64_t path = std::string("/local/domain/5/a").size();
-  // The node, its name in the home, and the reply of the request before is written.
+  // Allow for the new node and its name in the parent. Earlier replies have been sent and are no
+  // longer charged.
   set_quota(5, "memory", used + 24 + 10 + path + 2);
   EXPECT_EQ(write(guest, "a", std::string(11, 'x')), "ENOMEM");
   EXPECT_EQ(write(guest, "a", std::string(10, 'x')), "OK");
@@ -138,7 +143,7 @@ TEST_F(QuotaTest, Memory_G6_G7_WriteAndWatchAreEnomemOneByteAboveTheLimit) {
   check();
 }
 
-TEST_F(QuotaTest, Memory_G6_LargeRepliesAreEnomemSmallOnesGoOut) {
+TEST_F(QuotaTest, G6_MemoryQuotaRejectsOnlyLargeReplies) {
   ASSERT_EQ(write(guest, "sixteen", std::string(16, 'x')), "OK");
   ASSERT_EQ(write(guest, "seventeen", std::string(17, 'x')), "OK");
   const auto used = level(guest, Quota::kMemory).now;
@@ -151,7 +156,7 @@ TEST_F(QuotaTest, Memory_G6_LargeRepliesAreEnomemSmallOnesGoOut) {
   EXPECT_EQ(read(guest, "none"), "ENOENT");
 }
 
-TEST_F(QuotaTest, Memory_G6_D16_EventsThatDoNotFitAreDropped) {
+TEST_F(QuotaTest, G6_D16_DropsEventsThatExceedMemoryQuota) {
   ASSERT_EQ(watch(guest, "w", "t"), "OK");
   (void)take(guest);
   const std::uint64_t event = 16 + 2 + 2;
@@ -167,7 +172,7 @@ TEST_F(QuotaTest, Memory_G6_D16_EventsThatDoNotFitAreDropped) {
   check();
 }
 
-TEST_F(QuotaTest, Memory_G6_AboveTheLimitTheRingRestsUntilItHasRead) {
+TEST_F(QuotaTest, G6_RingAboveMemoryQuotaIsThrottledUntilRepliesAreRead) {
   ASSERT_EQ(write(guest, "a", std::string(1000, 'x')), "OK");
   begin(guest, wire::kRead, zstrings({"a"}));
   set_quota(5, "memory", 1100);
@@ -180,7 +185,7 @@ TEST_F(QuotaTest, Memory_G6_AboveTheLimitTheRingRestsUntilItHasRead) {
   EXPECT_TRUE(guest.ready());
 }
 
-TEST_F(QuotaTest, Memory_G6_TransactionCopiesAreChargedToTheirOwner) {
+TEST_F(QuotaTest, G6_TransactionMemoryIsChargedToOwner) {
   const auto before = level(guest, Quota::kMemory).now;
   const auto id = start(guest);
   EXPECT_EQ(write(guest, "a", std::string(1000, 'x'), id), "OK");
@@ -188,12 +193,12 @@ TEST_F(QuotaTest, Memory_G6_TransactionCopiesAreChargedToTheirOwner) {
   check();
   set_quota(5, "memory", level(guest, Quota::kMemory).now + 500);
   EXPECT_EQ(write(guest, "b", std::string(1000, 'x'), id), "ENOMEM");
-  EXPECT_EQ(end(guest, id), "OK");  // not poisoned
+  EXPECT_EQ(end(guest, id), "OK");  // ENOMEM does not poison the transaction
   EXPECT_EQ(read(dom0, "/local/domain/5/b"), "ENOENT");
   check();
 }
 
-TEST_F(QuotaTest, SoftMemory_G6_OnlyWarns) {
+TEST_F(QuotaTest, G6_SoftMemoryQuotaOnlyWarns) {
   set_quota(5, "soft-memory", level(guest, Quota::kMemory).now + 1000);
   EXPECT_EQ(write(guest, "a", std::string(900, 'x')), "OK");
   EXPECT_THAT(observer.warnings, IsEmpty());
@@ -231,7 +236,7 @@ TEST_F(QuotaTest, G1_ZeroIsUnlimited) {
   check();
 }
 
-TEST_F(QuotaTest, G8_B22_ValuesAreTheDomainsOwnAndBindAtOnce) {
+TEST_F(QuotaTest, G8_B22_QuotasArePerDomainAndApplyImmediately) {
   auto& other = make_guest(6);
   set_quota(5, "watches", 1);
   EXPECT_EQ(watch(guest, "w", "1"), "OK");
@@ -242,7 +247,7 @@ TEST_F(QuotaTest, G8_B22_ValuesAreTheDomainsOwnAndBindAtOnce) {
   EXPECT_EQ(watch(guest, "w", "2"), "OK");
 }
 
-TEST_F(QuotaTest, B13_TwoTransactionsThatTogetherMakeTooManyNodes) {
+TEST_F(QuotaTest, B13_SecondCommitFailsIfBothTogetherExceedNodeQuota) {
   set_quota(5, "nodes", 3);
   const auto first = start(guest);
   const auto second = start(guest);
@@ -254,7 +259,7 @@ TEST_F(QuotaTest, B13_TwoTransactionsThatTogetherMakeTooManyNodes) {
   check();
 }
 
-TEST_F(QuotaTest, Log_G6_AFloodOfRefusalsIsOneLineIn10Seconds) {
+TEST_F(QuotaTest, G6_RepeatedQuotaErrorsAreLoggedOncePer10Seconds) {
   set_quota(5, "watches", 1);
   EXPECT_EQ(watch(guest, "w", "1"), "OK");
   for (int i = 0; i < 500; ++i) EXPECT_EQ(watch(guest, "w", "2"), "ENOSPC");
@@ -262,7 +267,7 @@ TEST_F(QuotaTest, Log_G6_AFloodOfRefusalsIsOneLineIn10Seconds) {
   EXPECT_EQ(level(guest, Quota::kWatches).refused, 500U);
 }
 
-TEST_F(QuotaTest, H2_QuotaOfADomainShowsWhatItHasAndTheMostItHad) {
+TEST_F(QuotaTest, H2_ControlQuotaShowsCurrentAndPeakUsage) {
   ASSERT_EQ(watch(guest, "w", "1"), "OK");
   ASSERT_EQ(watch(guest, "w", "2"), "OK");
   ASSERT_EQ(call(guest, wire::kUnwatch, zstrings({"w", "2"})), "OK");
@@ -276,7 +281,7 @@ TEST_F(QuotaTest, H2_QuotaOfADomainShowsWhatItHasAndTheMostItHad) {
   EXPECT_EQ(control({"quota", "40000"}), "ENOENT");
 }
 
-TEST_F(QuotaTest, VxsQuota_SaysWhatStoppedWhom) {
+TEST_F(QuotaTest, VxsQuotaReportsExceededQuotasInPages) {
   set_quota(5, "watches", 1);
   (void)watch(guest, "w", "1");
   (void)watch(guest, "w", "2");
@@ -300,7 +305,7 @@ TEST_F(QuotaTest, VxsQuota_SaysWhatStoppedWhom) {
   EXPECT_EQ(seen.size(), 26U);  // dom0 and 25 guests
 }
 
-TEST_F(QuotaTest, StoppedByQuota_IsWhoWasRefusedSomethingTheLatestFirst) {
+TEST_F(QuotaTest, ListsDomainsThatExceededQuotaMostRecentFirst) {
   daemon::Connection& other = make_guest(6);
   (void)make_guest(7);
   EXPECT_THAT(daemon::stopped_by_quota(server.accounts()), IsEmpty());
@@ -313,9 +318,10 @@ TEST_F(QuotaTest, StoppedByQuota_IsWhoWasRefusedSomethingTheLatestFirst) {
   EXPECT_THAT(daemon::stopped_by_quota(server.accounts()), ElementsAre(6, 5));
 }
 
-// Bug: where earlier lives of a domid still own nodes, a page could end within that domid, and the
-// next page, asked for by domid, was the same again.
-TEST_F(QuotaTest, Bug_VxsQuota_PagesEndBetweenDomidsHoweverManyLivesOneHas) {
+// Regression test: if earlier incarnations of a domid still owned nodes, a page of output could end
+// partway through that domid. The next page is requested by domid, so the same page was returned
+// again.
+TEST_F(QuotaTest, Bug_VxsQuotaPagesEndAtDomidBoundaries) {
   for (Incarnation life = 1; life <= 20; ++life) {
     const std::string path = "/left/" + std::to_string(life);
     ASSERT_EQ(write(dom0, path, ""), "OK");

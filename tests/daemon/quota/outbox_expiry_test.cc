@@ -1,4 +1,5 @@
-// The outbox of a guest: what it is charged, what it holds, what is dropped when nobody reads.
+// Tests a guest's outbox: memory accounting, the requests that it keeps outstanding, and the expiry
+// of unread events.
 #include <gtest/gtest.h>
 
 #include "daemon/server/accounts.hh"
@@ -50,20 +51,20 @@ class OutboxQuota : public testing::Test {
   AttachedOutbox outbox;
 };
 
-TEST_F(OutboxQuota, G6_RepliesAndEventsAreChargedWith16BytesEachUntilWritten) {
+TEST_F(OutboxQuota, G6_ChargesPayloadPlus16BytesUntilWritten) {
   reply("12345");
   EXPECT_EQ(charged(), 21U);
   event("/abc", 1);
   EXPECT_EQ(charged(), 21U + 16 + 4 + 1 + 1 + 1);
   outbox.sent(20);
-  EXPECT_EQ(charged(), 44U);  // not completely written
+  EXPECT_EQ(charged(), 44U);  // a partly written reply is still charged in full
   outbox.sent(1);
   EXPECT_EQ(charged(), 23U);
   outbox.sent(23);
   EXPECT_EQ(charged(), 0U);
 }
 
-TEST_F(OutboxQuota, G5_ARequestIsHeldUntilItsLastMessageIsWritten) {
+TEST_F(OutboxQuota, G5_RequestIsOutstandingUntilLastMessageIsWritten) {
   Cause cause = request();
   reply("OK", cause);
   event("/a", 1, cause);
@@ -77,7 +78,7 @@ TEST_F(OutboxQuota, G5_ARequestIsHeldUntilItsLastMessageIsWritten) {
   EXPECT_EQ(outstanding(), 0U);
 }
 
-TEST_F(OutboxQuota, D15_EventsExpireAtTheirTimeAndRepliesNever) {
+TEST_F(OutboxQuota, D15_ExpiresEventsButNotReplies) {
   reply("first");
   event("/old", 100, request());
   event("/young", 101, request());
@@ -97,7 +98,7 @@ TEST_F(OutboxQuota, D15_EventsExpireAtTheirTimeAndRepliesNever) {
   EXPECT_EQ(charged(), 0U);
 }
 
-TEST_F(OutboxQuota, D15_AnEventThatHasBegunIsNotCut) {
+TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpire) {
   event("/begun", 1);
   event("/waiting", 1);
   const std::size_t whole = outbox.sendable().size();
@@ -111,9 +112,10 @@ TEST_F(OutboxQuota, D15_AnEventThatHasBegunIsNotCut) {
   EXPECT_EQ(charged(), 0U);
 }
 
-// Found by review: what was sent is dropped once it is 16 KiB; an event half sent then lost its
-// header, and counting back to where it began went below 0: it expired, and the daemon with it.
-TEST_F(OutboxQuota, D15_AnEventHalfSentWhenTheBufferWasCutDoesNotExpire) {
+// Regression test: the outbox discards sent data once it reaches 16 KiB, which could remove the
+// header of a partly sent event. Computing the start of that event then underflowed, so the event
+// expired and the daemon crashed.
+TEST_F(OutboxQuota, D15_PartlySentEventDoesNotExpireAfterBufferCompaction) {
   const std::string path = "/" + std::string(2990, 'x');
   const std::size_t frame = 16 + path.size() + 1 + 2;
   for (const std::size_t into : {std::size_t{1}, std::size_t{15}, std::size_t{16}, frame - 1}) {
@@ -129,9 +131,10 @@ TEST_F(OutboxQuota, D15_AnEventHalfSentWhenTheBufferWasCutDoesNotExpire) {
   }
 }
 
-// Bug: who watches with long tokens and stops to read in the middle of an event held the request of
-// the guest that caused it for ever; 20 such watchers, and that guest was served no more.
-TEST_F(OutboxQuota, Bug_D15_AHalfSentEventHoldsNoRequestForEver) {
+// Regression test: a watcher with long tokens that stopped reading in the middle of an event kept
+// the writer's request outstanding indefinitely. Twenty such watchers blocked the writer
+// permanently.
+TEST_F(OutboxQuota, Bug_D15_PartlySentEventCanReleaseItsRequest) {
   event("/begun", 1, request());
   event("/young", 500, request());
   const std::size_t whole = outbox.sendable().size();
@@ -141,23 +144,23 @@ TEST_F(OutboxQuota, Bug_D15_AHalfSentEventHoldsNoRequestForEver) {
   EXPECT_EQ(outbox.held_since(), 1);
   outbox.release_holds();
   EXPECT_EQ(outstanding(), 0U);
-  EXPECT_EQ(outbox.sendable().size(), whole - 1) << "its bytes stay";
+  EXPECT_EQ(outbox.sendable().size(), whole - 1) << "the unsent bytes must stay queued";
   EXPECT_EQ(charged(), whole);
   outbox.sent(whole - 1);
   EXPECT_EQ(outstanding(), 0U);
   EXPECT_EQ(charged(), 0U);
 }
 
-TEST_F(OutboxQuota, D14_AnExpiredEventIsQueuedAnew) {
+TEST_F(OutboxQuota, D14_ExpiredEventCanBeQueuedAgain) {
   EXPECT_TRUE(event("/a", 1));
   EXPECT_FALSE(event("/a", 2));  // merged
-  EXPECT_EQ(outbox.expire(1), 0U) << "the merged event is younger";
+  EXPECT_EQ(outbox.expire(1), 0U) << "merging should update the event's timestamp";
   EXPECT_EQ(outbox.expire(2), 1U);
   EXPECT_TRUE(event("/a", 3));
   EXPECT_EQ(texts(), (Texts{"/a"}));
 }
 
-TEST_F(OutboxQuota, D15_WhatWaitsForTheJournalKeepsItsPlaceWhenOthersExpire) {
+TEST_F(OutboxQuota, D15_ExpiryPreservesOrderOfHeldMessages) {
   event("/free", 1);
   reply("at 5", {}, 5);
   event("/at5", 1, {}, 5);
@@ -172,7 +175,7 @@ TEST_F(OutboxQuota, D15_WhatWaitsForTheJournalKeepsItsPlaceWhenOthersExpire) {
   EXPECT_EQ(charged(), outbox.unsent());
 }
 
-TEST_F(OutboxQuota, ClearAndDestructionGiveEverythingBack) {
+TEST_F(OutboxQuota, ClearAndDestructorReleaseAllCharges) {
   reply("12345", request());
   event("/a", 1, request());
   EXPECT_EQ(outstanding(), 2U);

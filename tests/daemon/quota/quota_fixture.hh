@@ -1,4 +1,5 @@
-// Guests with rings, whose transport only notes who is to rest.
+// The fixture for quota tests. It adds guest connections to CoreTest, with a fake ring transport
+// that only records which domains are throttled.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -21,7 +22,8 @@ class PausingRings final : public daemon::Rings {
   void pause(DomId domid, bool rests) override { paused[domid] = rests; }
 };
 
-// Rings first: the Server, a member of CoreTest, is to know them.
+// A base class of QuotaTest, so that `rings` is constructed before CoreTest's Server, which keeps a
+// pointer to it.
 class HasRings {
  protected:
   PausingRings rings;
@@ -35,7 +37,7 @@ class QuotaTest : private HasRings, public CoreTest {
 
   using HasRings::rings;
 
-  // A guest with a ring and a home of its own.
+  // Creates a guest with a ring connection and a domain path that it owns.
   daemon::Connection& make_guest(DomId domid) {
     domains.apply(store::DomainKnown{.domid = domid});
     const std::string home = "/local/domain/" + std::to_string(domid);
@@ -54,7 +56,8 @@ class QuotaTest : private HasRings, public CoreTest {
         call(dom0, wire::kSetQuota, zstrings({std::to_string(domid), name, std::to_string(value)})),
         "OK");
   }
-  // A write whose answer is read at once, while events for others stay where they are.
+  // Sends a write and discards the connection's output, leaving events for other connections
+  // queued. Returns false without sending if the connection is throttled.
   bool write_if_ready(daemon::Connection& connection, const std::string& path,
                       const std::string& value) {
     if (!connection.ready()) return false;
@@ -84,7 +87,7 @@ class QuotaTest : private HasRings, public CoreTest {
   const daemon::Account::Level& level(const daemon::Connection& guest, config::Quota quota) {
     return guest.account->level(quota);
   }
-  // All that is accounted equals what there is.
+  // Checks that the accounted usage matches the actual usage.
   void check() { EXPECT_EQ(control({"check"}), "OK"); }
 
   daemon::Connection& dom0 = connect();

@@ -1,4 +1,5 @@
-// A journal that is nearly full: who writes much waits before others are refused.
+// Tests a nearly full journal: heavy writers are throttled before other clients' writes are
+// rejected.
 #include "tests/daemon/quota/quota_fixture.hh"
 
 namespace vxs::test {
@@ -22,14 +23,15 @@ class ShortJournal : public QuotaTest {
   }
 };
 
-TEST_F(ShortJournal, AFloodingGuestRestsBeforeTheOthersGetEnospc) {
+TEST_F(ShortJournal, ThrottlesFloodingGuestBeforeOthersGetEnospc) {
   auto& quiet = make_guest(6);
   journal.journal_bytes = 510'000;
   std::uint64_t written = 0;
   while (write_if_ready(guest, "flood", std::string(1000, 'x'))) {
     written += 1000;
     journal.journal_bytes += 1100;
-    ASSERT_LT(journal.journal_bytes, 640'000U);  // two guests: half of what is for them
+    // each of the two guests gets half of the guests' space
+    ASSERT_LT(journal.journal_bytes, 640'000U);
   }
   EXPECT_GT(written, 45'000U);
   server.apply_pauses();
@@ -44,7 +46,7 @@ TEST_F(ShortJournal, AFloodingGuestRestsBeforeTheOthersGetEnospc) {
   EXPECT_TRUE(write_if_ready(guest, "flood", "again"));
 }
 
-TEST_F(ShortJournal, WatchRecordsCountToo) {
+TEST_F(ShortJournal, WatchRecordsAreCharged) {
   journal.journal_bytes = 510'000;
   int requests = 0;
   while (guest.ready() && requests < 10'000) {
@@ -56,8 +58,9 @@ TEST_F(ShortJournal, WatchRecordsCountToo) {
   EXPECT_FALSE(guest.ready());
 }
 
-// Bug: of all that a transaction's end writes only commits were charged.
-TEST_F(ShortJournal, Bug_RecordsOfConflictsAreChargedToWhoFails) {
+// Regression test: only commit records were charged to the guest, not the other records that
+// TRANSACTION_END writes.
+TEST_F(ShortJournal, Bug_ConflictRecordsAreChargedToFailingGuest) {
   journal.journal_bytes = 510'000;
   const std::uint64_t appended = journal.appended_bytes;
   for (int i = 0; guest.ready() && i < 200; ++i) {
@@ -77,7 +80,7 @@ TEST_F(ShortJournal, Bug_RecordsOfConflictsAreChargedToWhoFails) {
   EXPECT_EQ(write(dom0, "/dom0", "x"), "OK");
 }
 
-TEST_F(ShortJournal, G4_ALargeTransactionWaitsForRoomAndOthersAreServed) {
+TEST_F(ShortJournal, G4_LargeTransactionWaitsForSpaceWithoutBlockingOthers) {
   ASSERT_NO_FATAL_FAILURE(end_a_transaction_that_has_no_room());
   EXPECT_TRUE(server.admission().waits_for_room());
   server.end_of_pass();
@@ -86,14 +89,14 @@ TEST_F(ShortJournal, G4_ALargeTransactionWaitsForRoomAndOthersAreServed) {
   EXPECT_EQ(read(dom0, "/local/domain/5/large0"), "ENOENT");
   journal.journal_bytes = 130'000;  // a checkpoint freed segments
   server.end_of_pass();
-  server.end_of_pass();  // a long transaction ends when others have their answers
+  server.end_of_pass();  // a large transaction commits after other clients' replies are sent
   EXPECT_EQ(take(guest), Texts{"OK"});
   EXPECT_FALSE(server.admission().waits_for_room());
   EXPECT_EQ(read(dom0, "/local/domain/5/large0"), std::string(1900, 'x'));
 }
 
-// Bug: the loop took a whole processor from then on, because it was woken at once in each pass.
-TEST_F(ShortJournal, Bug_TheLoopSleepsAgainAfterTheLastRequestThatWaitedForRoom) {
+// Regression test: after such a request, the event loop never slept again and used 100% of a CPU.
+TEST_F(ShortJournal, Bug_LoopSleepsOnceNoRequestWaitsForSpace) {
   ASSERT_NO_FATAL_FAILURE(end_a_transaction_that_has_no_room());
   journal.journal_bytes = 130'000;
   for (int pass = 0; pass < 3; ++pass) server.end_of_pass();
@@ -101,7 +104,7 @@ TEST_F(ShortJournal, Bug_TheLoopSleepsAgainAfterTheLastRequestThatWaitedForRoom)
   EXPECT_EQ(server.admission().next_us(), std::nullopt);
 }
 
-TEST_F(ShortJournal, G4_ARecordThatCanNeverFitIsRefusedAndSoIsOneThatWaitedTooLong) {
+TEST_F(ShortJournal, G4_RejectsRecordThatCanNeverFitOrWaitsTooLong) {
   const auto fill = [&](int nodes) {
     const auto id = start(guest);
     for (int k = 0; k < nodes; ++k) {
@@ -124,8 +127,8 @@ TEST_F(ShortJournal, G4_ARecordThatCanNeverFitIsRefusedAndSoIsOneThatWaitedTooLo
   EXPECT_EQ(write(dom0, "/dom0", "x"), "OK");
 }
 
-// Bug: a ring's being frozen and begun anew were records that nobody paid for.
-TEST_F(ShortJournal, Bug_FreezingAndConnectingAnewIsCharged) {
+// Regression test: the records for disabling and resetting a ring were not charged to the guest.
+TEST_F(ShortJournal, Bug_DisablingAndResettingRingIsCharged) {
   journal.journal_bytes = 990'000;
   int times = 0;
   for (; guest.may_reset() && times < 10'000; ++times) {

@@ -1,9 +1,10 @@
-// Checks the rule for watch events (docs/explanation/architecture.md, "Slow watchers") against a reference
-// model, on random workloads with the real socket and ring transports and a simulated clock.
+// Checks the delivery rules for watch events (docs/explanation/architecture.md, "Slow watchers")
+// against a reference model, on random workloads with the real socket and ring transports and a
+// simulated clock.
 //
 // Each round picks a reading speed for every watcher, and whether guests flood, dom0 writes in
 // bulk, a quota is small, time jumps or the daemon is killed. At the end of the round all watchers
-// catch up, and their events are compared with the model's. VXS_SEED=N runs another seed.
+// catch up, and their events are compared with the model's. Set VXS_SEED=N to vary the seeds.
 #include <fmt/format.h>
 
 #include <random>
@@ -27,7 +28,7 @@ bool is_at_or_below(std::string_view path, std::string_view top) {
          (top == "/" || path.size() == top.size() || path[top.size()] == '/');
 }
 
-/// One client, on a ring or a socket. It never blocks.
+/// A non-blocking client on a ring or a socket.
 struct Client {
   enum class Speed : std::uint8_t { kFast, kSlow, kStalled };
   struct Watch {
@@ -36,15 +37,15 @@ struct Client {
   };
   struct Request {
     std::string bytes;
-    std::vector<std::string> fires{};  ///< the paths that it changes
+    std::vector<std::string> fires{};  ///< the paths that the request changes
   };
-  /// An event that the model prescribes.
+  /// An event that the model expects.
   struct Expected {
     const Watch* watch;
     std::string path;
     const Client* writer;
     std::int64_t time_us;
-    std::size_t received;  ///< how many events the watcher had received before
+    std::size_t received;  ///< number of events that the watcher had received at that time
   };
 
   std::string name;
@@ -59,7 +60,7 @@ struct Client {
   int unanswered = 0;
   std::uint32_t next_tx = 1;
   std::string last_batch{};
-  bool floods = false;  ///< in this round
+  bool floods = false;  ///< whether the client floods in this round
 
   Speed speed = Speed::kFast;
   std::vector<Expected> expected{};
@@ -286,7 +287,7 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
     });
   }
 
-  /// Runs until all requests are answered and all events are read.
+  /// Runs until all replies and events have been read.
   void settle() {
     for (Client* client : clients_) {
       if (client->speed == Client::Speed::kStalled) stalled_.insert(client);
@@ -403,14 +404,15 @@ class EventModel : public KeptRingTest, public testing::WithParamInterface<unsig
                                            &guest_,     &flooder_, &other_flooder_, &quiet_};
   int batches_ = 0;
   bool bulk_ = false;
-  std::set<const Client*> stalled_;  ///< in this round, until `stalled_until_us_`
+  /// Watchers that were stalled in this round, until `stalled_until_us_`.
+  std::set<const Client*> stalled_;
   std::int64_t stalled_until_us_ = 0;
 };
 
 INSTANTIATE_TEST_SUITE_P(Seeds, EventModel, testing::Values(1U, 2U, 3U),
                          testing::PrintToStringParamName());
 
-TEST_P(EventModel, D14_D15_D16_G5_EveryWatcherGetsTheEventsThatTheRulePrescribes) {
+TEST_P(EventModel, D14_D15_D16_G5_WatchersReceiveEventsPredictedByModel) {
   for (int round = 0; round < kRounds && !HasFailure(); ++round) {
     SCOPED_TRACE(fmt::format("round {}", round));
     play_round(round);

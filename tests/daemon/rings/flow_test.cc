@@ -1,4 +1,4 @@
-// Bytes through rings: sizes, order, who waits for whom.
+// Tests data flow through rings: message sizes, ordering, notifications and fairness.
 #include <algorithm>
 #include <chrono>
 #include <thread>
@@ -15,7 +15,8 @@ std::string request(std::uint32_t type, std::string_view payload) {
 class RingFlowTest : public RingTest {
  protected:
   using RingTest::RingTest;
-  // What the guest has after at most 0.5 s without a signal; the scan (A27) comes later than that.
+  // Runs the loop without signalling until the guest receives a message, for at most 0.5 s, and
+  // returns the messages. The periodic scan (A27) would take longer than that.
   Texts take_unsignalled(Guest& guest) {
     using std::chrono::steady_clock;
     const auto end = steady_clock::now() + std::chrono::milliseconds(500);
@@ -26,7 +27,7 @@ class RingFlowTest : public RingTest {
     }
     return std::exchange(guest.got, {});
   }
-  // As many requests as fit into the guest's ring.
+  // Fills the guest's request ring with copies of `message`.
   void fill(Guest& guest, const std::string& one) {
     auto writer = protocol::RingWriter::look(page(guest), protocol::RingDirection::kRequests);
     while (writer && writer->room() >= one.size()) {
@@ -37,7 +38,7 @@ class RingFlowTest : public RingTest {
   }
 };
 
-TEST_F(RingFlowTest, A10_A4096ByteMessageGoesThroughByteByByte) {
+TEST_F(RingFlowTest, A10_Transfers4096ByteMessageOneByteAtATime) {
   Guest& guest = introduce(1);
   const std::string value(4096 - 3, 'v');
   const std::string message = request(wire::kWrite, zstrings({"/a"}) + value);
@@ -45,7 +46,7 @@ TEST_F(RingFlowTest, A10_A4096ByteMessageGoesThroughByteByByte) {
   send(guest, message, 1);
   passes();
   EXPECT_EQ(take(guest), Texts{"OK"});
-  // And comes back as slowly.
+  // Read the value back, also one byte at a time.
   guest.ring->put(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
   for (int i = 0; i < 10'000 && guest.ring->half() < 4093 + 16; ++i) {
@@ -56,7 +57,7 @@ TEST_F(RingFlowTest, A10_A4096ByteMessageGoesThroughByteByByte) {
   EXPECT_EQ(guest.ring->next()->payload, value);
 }
 
-TEST_F(RingFlowTest, A10_MessagesOfEverySizeArriveWholeAndInOrder) {
+TEST_F(RingFlowTest, A10_MessagesOfAnySizeArriveIntactAndInOrder) {
   Guest& guest = introduce(1);
   for (const std::size_t size :
        {0U, 1U, 990U, 1004U, 1005U, 1006U, 1007U, 1008U, 1009U, 1010U, 2048U, 4093U}) {
@@ -72,7 +73,7 @@ TEST_F(RingFlowTest, A10_MessagesOfEverySizeArriveWholeAndInOrder) {
   }
 }
 
-TEST_F(RingFlowTest, A15_IndicesWrapAt2To32InTheMiddleOfAMessage) {
+TEST_F(RingFlowTest, A15_IndicesWrapAround32BitsWithinMessage) {
   Guest& guest = create(1);
   for (const auto offset : {protocol::kRingReqCons, protocol::kRingReqProd, protocol::kRingRspCons,
                             protocol::kRingRspProd}) {
@@ -86,25 +87,25 @@ TEST_F(RingFlowTest, A15_IndicesWrapAt2To32InTheMiddleOfAMessage) {
   EXPECT_LT(page(guest).load(protocol::kRingRspProd), 10'000U);
 }
 
-TEST_F(RingFlowTest, A16_TheGuestIsSignalledWhenWeMadeRoomOrWroteAndNotOtherwise) {
+TEST_F(RingFlowTest, A16_SignalsGuestOnlyAfterConsumingOrWriting) {
   Guest& guest = introduce(1);
   const auto signals = [this] { return xen.at(1).notified; };
   auto before = signals();
   guest.ring->put(request(wire::kRead, zstrings({"/"})));
   signal(guest);
   pass();
-  EXPECT_EQ(signals(), before + 1) << "once for both";
+  EXPECT_EQ(signals(), before + 1) << "one signal should cover the read and the write";
   before = signals();
-  guest.ring->put(request(wire::kWrite, std::string(3000, 'x')));  // a part of it
+  guest.ring->put(request(wire::kWrite, std::string(3000, 'x')));  // only part of the request fits
   signal(guest);
   pass();
-  EXPECT_EQ(signals(), before + 1) << "it waits for room";
+  EXPECT_EQ(signals(), before + 1) << "the guest is waiting for space in the ring";
   before = signals();
   passes();
   EXPECT_EQ(signals(), before);
 }
 
-TEST_F(RingFlowTest, A11_RepliesComeInTheOrderOfRequests) {
+TEST_F(RingFlowTest, A11_RepliesAreInRequestOrder) {
   Guest& guest = introduce(1);
   std::string all;
   for (int i = 0; i < 40; ++i) all += request(wire::kGetDomainPath, zstrings({std::to_string(i)}));
@@ -118,7 +119,7 @@ TEST_F(RingFlowTest, A11_RepliesComeInTheOrderOfRequests) {
   EXPECT_EQ(take(guest), expected);
 }
 
-TEST_F(RingFlowTest, A10_AGuestThatNeverReadsStopsAt256KiBAndHoldsUpNobody) {
+TEST_F(RingFlowTest, A10_GuestThatNeverReadsIsThrottledAt256KiBWithoutBlockingOthers) {
   Guest& stuck = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(write(other, "/big", std::string(4000, 'b')), "OK");
@@ -132,9 +133,9 @@ TEST_F(RingFlowTest, A10_AGuestThatNeverReadsStopsAt256KiBAndHoldsUpNobody) {
   const std::size_t unsent = stuck.connection->outbox.unsent();
   EXPECT_GE(unsent, 256U * 1024);
   EXPECT_LE(unsent, 256U * 1024 + 4112);
-  EXPECT_FALSE(rings.has_backlog()) << "nobody turns in circles";
+  EXPECT_FALSE(rings.has_backlog()) << "the daemon must not busy-loop";
   EXPECT_EQ(read(other, "/").size(), 0U);
-  // It reads after all, and loses nothing.
+  // When the guest finally reads its ring, it receives every reply.
   std::size_t answers = 0;
   for (int i = 0; i < 10'000; ++i) {
     pass();
@@ -143,7 +144,7 @@ TEST_F(RingFlowTest, A10_AGuestThatNeverReadsStopsAt256KiBAndHoldsUpNobody) {
   EXPECT_EQ(answers, accepted / ask.size());
 }
 
-TEST_F(RingFlowTest, AReplyThatFitsTheRingIsWrittenWholeOrNotAtAll) {
+TEST_F(RingFlowTest, ReplyThatFitsRingIsWrittenAtomically) {
   Guest& guest = introduce(1);
   ASSERT_EQ(write(guest, "/a", std::string(700, 'a')), "OK");
   guest.ring->put(request(wire::kRead, zstrings({"/a"})) + request(wire::kRead, zstrings({"/a"})));
@@ -162,7 +163,7 @@ TEST_F(RingFlowTest, AReplyThatFitsTheRingIsWrittenWholeOrNotAtAll) {
   EXPECT_EQ(take(guest), (Texts{std::string(700, 'a'), std::string(700, 'a')}));
 }
 
-TEST_F(RingFlowTest, G5_APausedRingIsNotReadButWritten) {
+TEST_F(RingFlowTest, G5_ThrottledRingIsWrittenButNotRead) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
@@ -180,20 +181,21 @@ TEST_F(RingFlowTest, G5_APausedRingIsNotReadButWritten) {
   EXPECT_EQ(take(guest), Texts{"1"});
 }
 
-TEST_F(RingFlowTest, A20_APausedGuestMayConnectAnew) {
+TEST_F(RingFlowTest, A20_ThrottledGuestCanReconnect) {
   Guest& guest = introduce(1);
   rings.pause(1, true);
   page(guest).set_connection(1);
   signal(guest);
   passes();
   EXPECT_EQ(page(guest).connection(), 0U);
-  EXPECT_EQ(read(guest, "/"), "no answer") << "it is still paused";
+  EXPECT_EQ(read(guest, "/"), "no reply") << "the ring should still be throttled";
 }
 
-TEST_F(RingFlowTest, A27_ARequestThatArrivesWhileOneIsHandledNeedsNoEvent) {
+TEST_F(RingFlowTest, A27_RequestArrivingDuringAnotherNeedsNoEvent) {
   Guest& guest = introduce(1);
   const std::string ask = request(wire::kTransactionStart, zstrings({""}));
-  // After our last look, before its port is unmasked: its signal is lost with the old binding.
+  // The second request arrives while the first is executing and the port is still masked. The
+  // daemon receives no event for it.
   observer.interrupt([&] { guest.ring->put(ask); });
   guest.ring->put(ask);
   signal(guest);
@@ -201,7 +203,7 @@ TEST_F(RingFlowTest, A27_ARequestThatArrivesWhileOneIsHandledNeedsNoEvent) {
   EXPECT_EQ(take(guest).size(), 2U);
 }
 
-TEST_F(RingFlowTest, A27_TheSlowScanFindsWhatLostItsEvent) {
+TEST_F(RingFlowTest, A27_PeriodicScanFindsRequestsWithLostEvents) {
   for (DomId domid = 1; domid <= 40; ++domid) introduce(domid);
   passes();
   for (auto& [domid, guest] : guests) guest.ring->put(request(wire::kRead, zstrings({"/"})));
@@ -209,15 +211,15 @@ TEST_F(RingFlowTest, A27_TheSlowScanFindsWhatLostItsEvent) {
   EXPECT_EQ(server.counters().requests, 0U);
   rings.scan(2);
   passes();
-  EXPECT_EQ(server.counters().requests, 2U) << "a few at a time";
+  EXPECT_EQ(server.counters().requests, 2U) << "each scan should check only two rings";
   for (int tick = 1; tick < 20; ++tick) {
     rings.scan(2);
     passes();
   }
-  EXPECT_EQ(server.counters().requests, 40U) << "and in 20 ticks everybody once";
+  EXPECT_EQ(server.counters().requests, 40U) << "20 scans should cover every ring";
 }
 
-TEST_F(RingFlowTest, A27_EveryRingIsUnmaskedWhenItsTurnIsOver) {
+TEST_F(RingFlowTest, A27_UnmasksPortAfterEachTurn) {
   Guest& guest = introduce(1);
   for (int i = 0; i < 3; ++i) {
     guest.ring->put(request(wire::kRead, zstrings({"/"})));
@@ -228,7 +230,7 @@ TEST_F(RingFlowTest, A27_EveryRingIsUnmaskedWhenItsTurnIsOver) {
   }
 }
 
-TEST_F(RingFlowTest, StoppingReadsNothingMoreButWritesWhatIsDue) {
+TEST_F(RingFlowTest, StopReadingStillWritesPendingOutput) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
@@ -246,9 +248,9 @@ TEST_F(RingFlowTest, StoppingReadsNothingMoreButWritesWhatIsDue) {
   EXPECT_FALSE(rings.has_backlog());
 }
 
-// Bug: a planned stop lost the halves of long requests, whose beginnings had left the ring, and
-// replies that did not fit.
-TEST_F(RingFlowTest, Bug_StoppingEndsTheRequestThatIsHalfReadAndWaitsForItsReply) {
+// Regression test: a clean shutdown lost large requests that had been partly consumed from the
+// ring, and replies that did not fit in the ring.
+TEST_F(RingFlowTest, Bug_StopReadingCompletesPartlyConsumedRequest) {
   Guest& guest = introduce(1);
   ASSERT_EQ(write(guest, "/a", std::string(600, 'a')), "OK");
   passes();
@@ -267,10 +269,10 @@ TEST_F(RingFlowTest, Bug_StoppingEndsTheRequestThatIsHalfReadAndWaitsForItsReply
   guest.ring->put(request(wire::kRead, zstrings({"/a"})));
   signal(guest);
   passes();
-  EXPECT_EQ(take(guest), Texts{}) << "a new request stays where it is";
+  EXPECT_EQ(take(guest), Texts{}) << "a new request must stay in the ring";
 }
 
-TEST_F(RingFlowTest, UnreadRepliesAreUnfinished) {
+TEST_F(RingFlowTest, UnwrittenRepliesCountAsUnfinished) {
   Guest& guest = introduce(1);
   ASSERT_EQ(write(guest, "/a", std::string(600, 'a')), "OK");
   passes();
@@ -278,7 +280,7 @@ TEST_F(RingFlowTest, UnreadRepliesAreUnfinished) {
   signal(guest);
   passes();
   rings.stop_reading();
-  EXPECT_TRUE(rings.unfinished()) << "the second does not fit";
+  EXPECT_TRUE(rings.unfinished()) << "the second reply should not fit in the ring";
   drain(guest);
   passes();
   EXPECT_FALSE(rings.unfinished());
@@ -288,8 +290,9 @@ TEST_F(RingFlowTest, UnreadRepliesAreUnfinished) {
   EXPECT_FALSE(rings.unfinished());
 }
 
-// A quiet guest among those who always have a full ring: how many passes until its answer.
-TEST_F(RingFlowTest, A11_AQuietGuestWaitsAFewPassesWhateverOthersDo) {
+// Measures how many loop iterations a quiet guest waits for a reply while other guests keep their
+// rings full.
+TEST_F(RingFlowTest, A11_QuietGuestHasBoundedLatencyUnderFlood) {
   constexpr DomId kFlooders = 32;
   Guest& quiet = introduce(100);
   for (DomId domid = 1; domid <= kFlooders; ++domid) introduce(domid);
@@ -315,15 +318,16 @@ TEST_F(RingFlowTest, A11_AQuietGuestWaitsAFewPassesWhateverOthersDo) {
     waits.push_back(waited);
   }
   std::sort(waits.begin(), waits.end());
-  // 32 flooders, 8 turns per pass: 4 passes until everybody had a turn, and one's own.
+  // With 32 flooders and 8 turns per iteration, serving every flooder takes 4 iterations. The quiet
+  // guest's turn takes one more.
   EXPECT_LE(waits[198], 6) << "p99";
-  // And nobody is served more than its share in a pass.
+  // An iteration executes no more than one request for each of its 8 turns.
   const auto before = server.counters().requests;
   pass();
   EXPECT_LE(server.counters().requests - before, 8U);
 }
 
-TEST_F(RingFlowTest, A27_AStormOfSignalsIsTakenInBoundedPortions) {
+TEST_F(RingFlowTest, A27_HandlesSignalStormInBoundedBatches) {
   for (DomId domid = 1; domid <= 200; ++domid) introduce(domid);
   passes();
   for (const auto& [domid, guest] : guests) signal(guest);
@@ -338,7 +342,7 @@ class LateRingTest : public RingFlowTest {
   LateRingTest() : RingFlowTest(FakeJournal::Mode::kLater) {}
 };
 
-TEST_F(LateRingTest, AReplyLeavesWhenItsRecordIsSafeAndTheNextRequestWaits) {
+TEST_F(LateRingTest, ReplyAndNextRequestWaitUntilRecordIsDurable) {
   Guest& guest = introduce(1);
   guest.ring->put(request(wire::kWrite, zstrings({"/a"})) +
                   request(wire::kRead, zstrings({"/none"})));
@@ -352,7 +356,7 @@ TEST_F(LateRingTest, AReplyLeavesWhenItsRecordIsSafeAndTheNextRequestWaits) {
   EXPECT_EQ(take(guest), (Texts{"OK", "ENOENT"}));
 }
 
-TEST_F(LateRingTest, A20_ConnectingAnewForgetsAReplyThatWaitsForTheJournal) {
+TEST_F(LateRingTest, A20_ReconnectDiscardsHeldReply) {
   Guest& guest = introduce(1);
   guest.ring->put(request(wire::kWrite, zstrings({"/a"})));
   signal(guest);
@@ -368,9 +372,9 @@ TEST_F(LateRingTest, A20_ConnectingAnewForgetsAReplyThatWaitsForTheJournal) {
   EXPECT_EQ(read(guest, "/a"), "");
 }
 
-// Linux writes header and payload one after the other and signals only into an empty ring, so there
-// is no signal for a payload that follows a header we have left there.
-TEST_F(RingFlowTest, A15_TheRestOfARequestIsFoundWithoutASignal) {
+// Linux writes the header and the payload separately, and signals only when it writes to an empty
+// ring. If the daemon leaves the header in the ring, it gets no signal for the payload.
+TEST_F(RingFlowTest, A15_FindsRestOfRequestWithoutSignal) {
   Guest& guest = introduce(1);
   const std::string message = request(wire::kWrite, zstrings({"/a"}) + "value");
   guest.ring->put(message.substr(0, protocol::kHeaderSize));
@@ -380,8 +384,9 @@ TEST_F(RingFlowTest, A15_TheRestOfARequestIsFoundWithoutASignal) {
   EXPECT_EQ(take_unsignalled(guest), Texts{"OK"});
 }
 
-// Linux signals that it has read only where the ring was full, and we write whole frames.
-TEST_F(RingFlowTest, A15_RoomForAReplyIsFoundWithoutASignal) {
+// Linux signals after reading only if the ring was full. The daemon writes whole frames, so it can
+// be waiting for space in a ring that is not full.
+TEST_F(RingFlowTest, A15_FindsSpaceForReplyWithoutSignal) {
   Guest& guest = introduce(1);
   const std::string value(600, 'v');
   ASSERT_EQ(write(guest, "/a", value), "OK");
@@ -391,16 +396,17 @@ TEST_F(RingFlowTest, A15_RoomForAReplyIsFoundWithoutASignal) {
   passes();
   ASSERT_TRUE(guest.ring->take());
   ASSERT_EQ(guest.ring->next()->payload, value);
-  ASSERT_FALSE(guest.ring->next().has_value()) << "the second does not fit";
+  ASSERT_FALSE(guest.ring->next().has_value()) << "the second reply should not fit in the ring";
   EXPECT_EQ(take_unsignalled(guest), Texts{value});
 }
 
-// Bug: whenever one ring was looked at without a signal, so were all: a guest that reads fast set
-// the pace for every one that never does.
-TEST_F(RingFlowTest, Bug_AFastGuestDoesNotHaveParkedOnesLookedAt) {
+// Regression test: whenever one ring was polled without a signal, all rings were. A fast guest
+// therefore set the polling rate for every stalled guest.
+TEST_F(RingFlowTest, Bug_PollingFastGuestDoesNotPollStalledGuests) {
   const auto later = [this](std::int64_t microseconds) {
     clock.now_us += microseconds;
-    std::this_thread::sleep_for(std::chrono::microseconds(microseconds + 1000));  // the timer's
+    // let the real timer expire
+    std::this_thread::sleep_for(std::chrono::microseconds(microseconds + 1000));
     for (int i = 0; i < 3; ++i) passes();
   };
   const std::string message = request(wire::kWrite, zstrings({"/a"}) + "value");
@@ -411,14 +417,15 @@ TEST_F(RingFlowTest, Bug_AFastGuestDoesNotHaveParkedOnesLookedAt) {
   signal(parked);
   passes();
   for (int looks = 0; looks < 8; ++looks) later(250 << looks);
-  parked.ring->put(rest);  // it is looked at 64 ms after the last time
+  parked.ring->put(rest);  // the next poll is due 64 ms after the previous one
   Guest& fast = introduce(2);
   fast.ring->put(half);
   signal(fast);
   passes();
   fast.ring->put(rest);
   later(300);
-  // However slow the machine: the clock of the looks stands still meanwhile.
+  // The simulated clock that schedules the polls is stopped here, so a slow machine cannot affect
+  // the result.
   for (int i = 0; i < 500 && fast.got.empty(); ++i) {
     later(0);
     drain(fast);

@@ -1,4 +1,5 @@
-// dom0's kernel never reconnects, so the daemon must not freeze its ring for problems of its own.
+// dom0's kernel never reconnects, so the daemon must not disable its ring because of an internal
+// failure, such as a crash or a lack of memory.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/rings/kept_fixture.hh"
@@ -12,7 +13,7 @@ using testing::HasSubstr;
 
 class HostRingPoison : public KeptRingTest {
  protected:
-  /// Sends a request from dom0 that kills two daemons. Returns the reply.
+  /// Sends a request from dom0 that crashes the daemon twice. Returns the reply.
   std::string call_poison(std::uint32_t type, std::string_view payload, std::uint32_t tx = 0) {
     guest(0).put(support::RingGuest::frame(type, payload, tx, 66));
     for (const int until = deaths + 2; deaths < until;) {
@@ -25,11 +26,11 @@ class HostRingPoison : public KeptRingTest {
     for (int i = 0; i < 5; ++i) pass();
     guest(0).take();
     const auto reply = guest(0).next();
-    return reply ? reply->payload.c_str() : "no answer";
+    return reply ? reply->payload.c_str() : "no reply";
   }
 };
 
-TEST_F(HostRingPoison, GetsEioAndTheRingKeepsItsWatches) {
+TEST_F(HostRingPoison, RequestGetsEioAndRingKeepsWatches) {
   introduce(1);
   ASSERT_EQ(call(0, wire::kWatch, zstrings({"/backend", "k"})), "OK");
   ASSERT_EQ(read(0, "/backend"), "ENOENT");
@@ -43,7 +44,7 @@ TEST_F(HostRingPoison, GetsEioAndTheRingKeepsItsWatches) {
   EXPECT_EQ(read(0, "/backend/vif"), "1");
 }
 
-TEST_F(HostRingPoison, ARefusedCommitEndsItsTransaction) {
+TEST_F(HostRingPoison, RejectedCommitEndsTransaction) {
   const auto tx =
       static_cast<std::uint32_t>(std::stoul(call(0, wire::kTransactionStart, zstrings({""}))));
   ASSERT_EQ(write(0, "/a", "1", tx), "OK");
@@ -54,8 +55,8 @@ TEST_F(HostRingPoison, ARefusedCommitEndsItsTransaction) {
   EXPECT_EQ(read(0, "/a"), "ENOENT");
 }
 
-// The session's output is smaller than the limits on events, so appending fails as it does when the
-// host is out of memory. The parameter is the watcher.
+// The session's output buffer is smaller than the event limits, so appending fails as it does when
+// the host is out of memory. The test parameter is the watcher's domid.
 class RingOutOfMemory : public KeptRingTest, public testing::WithParamInterface<DomId> {
  protected:
   static constexpr std::size_t kWrites = 100;
@@ -73,7 +74,8 @@ class RingOutOfMemory : public KeptRingTest, public testing::WithParamInterface<
       EXPECT_EQ(write(2, "/a/" + std::to_string(i), "1"), "OK");
     }
   }
-  /// Sends a request whose reply does not fit, while the watcher reads nothing.
+  /// Sends a request whose reply does not fit in the output buffer, while the watcher is not
+  /// reading.
   void request_large_reply() {
     guest(watcher).put(support::RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, 66));
     guest(watcher).put(support::RingGuest::frame(wire::kRead, zstrings({"/a/0"}), 0, 67));
@@ -112,12 +114,12 @@ TEST_P(RingOutOfMemory, EventsAreDroppedAndCounted) {
   EXPECT_EQ(events[watcher].size(), 1U);
 }
 
-TEST_P(RingOutOfMemory, AReplyWaitsForMemory) {
+TEST_P(RingOutOfMemory, ReplyWaitsForMemory) {
   request_large_reply();
   EXPECT_THAT(replies(), ElementsAre(large, "1"));
 }
 
-TEST_P(RingOutOfMemory, ADeferredReplySurvivesARestart) {
+TEST_P(RingOutOfMemory, DeferredReplySurvivesRestart) {
   request_large_reply();
   restart();
   EXPECT_THAT(replies(), ElementsAre(large, "1"));

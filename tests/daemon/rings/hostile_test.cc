@@ -1,4 +1,4 @@
-// Guests that break the rules.
+// Tests guests that violate the ring protocol.
 #include <atomic>
 #include <cstdlib>
 #include <random>
@@ -14,7 +14,7 @@ using Random = std::independent_bits_engine<std::mt19937, 32, std::uint32_t>;
 
 class HostileRingTest : public RingTest {
  protected:
-  // Sets an index behind the daemon's back.
+  // Overwrites a ring index, signals the daemon and runs the loop.
   void set(const Guest& guest, std::size_t offset, std::uint32_t value) {
     page(guest).store(offset, value);
     signal(guest);
@@ -26,7 +26,7 @@ class HostileRingTest : public RingTest {
   void expect_frozen(Guest& guest, std::uint32_t error) {
     EXPECT_EQ(page(guest).error(), error);
     EXPECT_TRUE(guest.connection->is_frozen());
-    // Whatever it does, it is ignored, and its page is left alone.
+    // The daemon must ignore further requests and must not modify the page.
     (void)take(guest);
     page(guest).zero_indices();
     guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
@@ -40,7 +40,7 @@ class HostileRingTest : public RingTest {
   }
 };
 
-TEST_F(HostileRingTest, A17_ABadRequestIndexFreezesTheRing) {
+TEST_F(HostileRingTest, A17_InvalidRequestIndexDisablesRing) {
   for (const std::uint32_t distance : {1025U, 4096U, 0x80000000U, 0xffffffffU}) {
     Guest& guest = introduce(1);
     set(guest, protocol::kRingReqProd, page(guest).load(protocol::kRingReqCons) + distance);
@@ -51,9 +51,9 @@ TEST_F(HostileRingTest, A17_ABadRequestIndexFreezesTheRing) {
   }
 }
 
-TEST_F(HostileRingTest, A17_ABadReplyIndexFreezesTheRingWhenSomethingIsToBeWritten) {
+TEST_F(HostileRingTest, A17_InvalidReplyIndexDisablesRingOnNextWrite) {
   Guest& guest = introduce(1);
-  set(guest, protocol::kRingRspCons, 5);  // nothing to write: nobody looks
+  set(guest, protocol::kRingRspCons, 5);  // not checked until there is a reply to write
   EXPECT_FALSE(guest.connection->is_frozen());
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
   signal(guest);
@@ -61,16 +61,16 @@ TEST_F(HostileRingTest, A17_ABadReplyIndexFreezesTheRingWhenSomethingIsToBeWritt
   expect_frozen(guest, 2);
 }
 
-TEST_F(HostileRingTest, A7_AnOverlongMessageFreezesTheRing) {
+TEST_F(HostileRingTest, A7_OversizedMessageDisablesRing) {
   Guest& guest = introduce(1);
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/x"})) + too_long());
   signal(guest);
   passes();
-  EXPECT_EQ(server.counters().requests, 1U) << "what came before is carried out";
+  EXPECT_EQ(server.counters().requests, 1U) << "the preceding request should be executed";
   expect_frozen(guest, 3);
 }
 
-TEST_F(HostileRingTest, A6_TheLongestMessageIsNoOffence) {
+TEST_F(HostileRingTest, A6_MaximumSizeMessageIsNotViolation) {
   Guest& guest = introduce(1);
   send(guest, support::RingGuest::frame(wire::kWrite, std::string(4096, 'x')));
   passes();
@@ -78,7 +78,7 @@ TEST_F(HostileRingTest, A6_TheLongestMessageIsNoOffence) {
   EXPECT_FALSE(guest.connection->is_frozen());
 }
 
-TEST_F(HostileRingTest, A17_FreezingDropsWatchesTransactionsAndOutput) {
+TEST_F(HostileRingTest, A17_DisablingRingDropsWatchesTransactionsAndOutput) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
@@ -88,18 +88,18 @@ TEST_F(HostileRingTest, A17_FreezingDropsWatchesTransactionsAndOutput) {
   EXPECT_EQ(server.watches().size(), 0U);
   EXPECT_EQ(server.branch_count(), 0U);
   EXPECT_TRUE(guest.connection->outbox.empty());
-  EXPECT_EQ(rings.ring_count(), 2U) << "the domain stays introduced";
+  EXPECT_EQ(rings.ring_count(), 2U) << "the domain should stay introduced";
   ASSERT_EQ(write(other, "/w", "1"), "OK");
   EXPECT_TRUE(guest.connection->outbox.empty());
 }
 
-TEST_F(HostileRingTest, A17_WithoutTheErrorFeatureThePageIsNotWritten) {
+TEST_F(HostileRingTest, A17_DoesNotWriteErrorCodeWithoutErrorFeature) {
   Guest& guest = introduce(1, Begin::kFresh, kFeatureReconnect);
   set(guest, protocol::kRingReqProd, 0x40000000);
   expect_frozen(guest, 0);
 }
 
-TEST_F(HostileRingTest, A18_ReintroductionRevivesAFrozenRing) {
+TEST_F(HostileRingTest, A18_ReintroductionReenablesRing) {
   Guest& guest = introduce(1);
   set(guest, protocol::kRingReqProd, 0x40000000);
   ASSERT_EQ(page(guest).error(), 2U);
@@ -111,7 +111,7 @@ TEST_F(HostileRingTest, A18_ReintroductionRevivesAFrozenRing) {
   EXPECT_EQ(read(guest, "/"), "");
 }
 
-TEST_F(HostileRingTest, A18_ConnectingAnewRevivesAFrozenRing) {
+TEST_F(HostileRingTest, A18_ReconnectReenablesRing) {
   Guest& guest = introduce(1);
   guest.ring->put(too_long());
   signal(guest);
@@ -125,7 +125,7 @@ TEST_F(HostileRingTest, A18_ConnectingAnewRevivesAFrozenRing) {
   EXPECT_EQ(read(guest, "/"), "");
 }
 
-TEST_F(HostileRingTest, A17_AFrozenRingStaysFrozenThroughARestart) {
+TEST_F(HostileRingTest, A17_RingStaysDisabledAcrossRestart) {
   Guest& guest = introduce(1);
   guest.ring->put(too_long());
   signal(guest);
@@ -135,7 +135,7 @@ TEST_F(HostileRingTest, A17_AFrozenRingStaysFrozenThroughARestart) {
   expect_frozen(guest, 3);
 }
 
-TEST_F(HostileRingTest, A17_FreezingAndConnectingForEverFloodsNoLog) {
+TEST_F(HostileRingTest, A17_RepeatedViolationsDoNotFloodLog) {
   Guest& guest = introduce(1);
   for (int i = 0; i < 100; ++i) {
     set(guest, protocol::kRingReqProd, 0x40000000);
@@ -162,9 +162,9 @@ class ShortJournalRingTest : public RingTest {
   }
 };
 
-// Bug: each new connection was a record that nobody paid for, and a guest whose share of the
-// journal was used up connected anew for ever.
-TEST_F(ShortJournalRingTest, Bug_ConnectingForEverDoesNotFillTheJournal) {
+// Regression test: the record for a reconnect was not charged to the guest, so a guest that had
+// used up its journal share could keep reconnecting indefinitely.
+TEST_F(ShortJournalRingTest, Bug_RepeatedReconnectsDoNotFillJournal) {
   domains.apply(store::DomainKnown{.domid = 1});
   domains.apply(store::DomainKnown{.domid = 2});
   Guest& guest = introduce(1);
@@ -181,7 +181,7 @@ TEST_F(ShortJournalRingTest, Bug_ConnectingForEverDoesNotFillTheJournal) {
   }
   EXPECT_FALSE(answered);
   EXPECT_LE(journal.appended_bytes - before, 5'000U / 2 + 100);
-  EXPECT_LT(passes(), 10) << "it waits without turns";
+  EXPECT_LT(passes(), 10) << "the waiting ring must not keep the loop busy";
   guest.ring->put(support::RingGuest::frame(wire::kWrite, zstrings({"/late"})));
   signal(guest);
   EXPECT_EQ(write(other, "/w", "1"), "OK");
@@ -196,19 +196,20 @@ TEST_F(ShortJournalRingTest, Bug_ConnectingForEverDoesNotFillTheJournal) {
   EXPECT_EQ(read(guest, "/w"), "1");
 }
 
-TEST_F(HostileRingTest, A16_OurOwnIndexInThePageIsNotBelieved) {
-  // req_cons and rsp_prod are ours, but the guest can write them as well.
+TEST_F(HostileRingTest, A16_ToleratesGuestOverwritingConsumerIndex) {
+  // The daemon owns req_cons and rsp_prod, but the guest can overwrite them.
   Guest& guest = introduce(1);
   ASSERT_EQ(read(guest, "/"), "");
   page(guest).store(protocol::kRingReqCons, page(guest).load(protocol::kRingReqProd) - 1024);
   signal(guest);
   passes();
-  EXPECT_LE(server.counters().requests, 1U + 1024 / 16) << "an old ring once more, and no further";
+  EXPECT_LE(server.counters().requests, 1U + 1024 / 16)
+      << "at most one ring of stale data may be replayed";
   set(guest, protocol::kRingReqCons, page(guest).load(protocol::kRingReqProd) - 1025);
   EXPECT_TRUE(guest.connection->is_frozen());
 }
 
-TEST_F(HostileRingTest, A27_SpuriousSignalsDoNothing) {
+TEST_F(HostileRingTest, A27_IgnoresSpuriousSignals) {
   Guest& guest = introduce(1);
   const auto before = guest.memory->bytes;
   for (int i = 0; i < 100; ++i) {
@@ -219,16 +220,16 @@ TEST_F(HostileRingTest, A27_SpuriousSignalsDoNothing) {
   EXPECT_FALSE(rings.has_backlog());
 }
 
-// How much of it: VXS_RING_BYTES, or what takes a second or two.
+// Returns the amount of random data to test with: VXS_RING_BYTES, or a default that takes one or
+// two seconds.
 std::uint64_t random_bytes_wanted() {
   const char* const text = std::getenv("VXS_RING_BYTES");
   return text == nullptr ? 8'000'000 : std::strtoull(text, nullptr, 10);
 }
 
-// Whatever pages and indices say, they concern nobody but their owner.
-// Bug: each look at an empty ring with half a request before it counted as progress, and the guest
-// was signalled for it.
-TEST_F(HostileRingTest, Bug_SpuriousSignalsWithinALongRequestDoNothing) {
+// Regression test: each check of an empty ring with a partly consumed request counted as progress,
+// and the daemon signalled the guest.
+TEST_F(HostileRingTest, Bug_IgnoresSpuriousSignalsDuringLargeRequest) {
   Guest& guest = introduce(1);
   const std::string bytes =
       support::RingGuest::frame(wire::kWrite, zstrings({"/long"}) + std::string(3000, 'x'));
@@ -246,7 +247,8 @@ TEST_F(HostileRingTest, Bug_SpuriousSignalsWithinALongRequestDoNothing) {
   EXPECT_EQ(take(guest), Texts{"OK"});
 }
 
-TEST_F(HostileRingTest, A16_RandomPagesOfManyDomainsStopNobodyElse) {
+// Arbitrary page contents and indices must affect only the domain that owns the page.
+TEST_F(HostileRingTest, A16_RandomPageContentsDoNotAffectOtherGuests) {
   constexpr DomId kVictim = 100;
   constexpr DomId kAttackers = 16;
   Guest& victim = introduce(kVictim);
@@ -265,13 +267,13 @@ TEST_F(HostileRingTest, A16_RandomPagesOfManyDomainsStopNobodyElse) {
       if (offset < 2048 || random() % 2 == 0) page(attacker).store(offset, random());
     }
     done += 2080;
-    if (random() % 4 != 0) {  // indices that can be
+    if (random() % 4 != 0) {  // usually make the indices valid
       const std::uint32_t at = random();
       page(attacker).store(protocol::kRingReqCons, at);
       page(attacker).store(protocol::kRingReqProd, at + random() % 1025);
       page(attacker).store(protocol::kRingRspCons, at);
       page(attacker).store(protocol::kRingRspProd, at + random() % 1025);
-      // And a header the daemon may believe, in place.
+      // Also write a plausible header at the consumer index.
       const auto header = protocol::encode_header({.type = random() % 30, .len = random() % 64});
       for (std::uint32_t i = 0; i < 16 && random() % 16 != 0; ++i) {
         attacker.memory->bytes[(at + i) % 1024] = static_cast<std::byte>(header[i]);
@@ -289,11 +291,13 @@ TEST_F(HostileRingTest, A16_RandomPagesOfManyDomainsStopNobodyElse) {
     }
   }
   EXPECT_FALSE(victim.connection->is_frozen());
-  EXPECT_GT(server.counters().requests, wanted / 10'000) << "some of it was requests";
+  EXPECT_GT(server.counters().requests, wanted / 10'000)
+      << "some of the random data should parse as requests";
 }
 
-// Indices, words and data that change while they are read (TSan must find nothing).
-TEST_F(HostileRingTest, A16_APageThatChangesWhileItIsReadStopsNobodyElse) {
+// Another thread changes the indices, control words and data while the daemon reads them. TSan must
+// report no races.
+TEST_F(HostileRingTest, A16_ConcurrentPageChangesDoNotAffectOtherGuests) {
   Guest& victim = introduce(1);
   Guest& attacker = introduce(2);
   std::atomic<bool> stop = false;

@@ -1,4 +1,5 @@
-// A domain whose handle changes stays the same domain. A domain that reuses a domid does not.
+// Tests domain identity. A domain whose handle (UUID) changes is still the same domain, whereas a
+// domain that reuses a domid is a new one.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/rings/kept_fixture.hh"
@@ -26,7 +27,7 @@ class Identity : public KeptRingTest {
   }
 
   Lifecycle& lifecycle() { return run->server.lifecycle(); }
-  /// 0 if the domain is not known.
+  /// Returns 0 if the domain is unknown.
   Incarnation incarnation(DomId domid) {
     const daemon::Domain* domain = run->domains.find(domid);
     return domain == nullptr ? 0 : domain->incarnation;
@@ -39,7 +40,7 @@ class Identity : public KeptRingTest {
   void watch_domains() {
     ASSERT_TRUE(run->rings.watch_domains([this] { lifecycle().scan_now(); }));
   }
-  /// The new domain has the handle and the port number of the old one.
+  /// Replaces a domain with a new one that has the same domid, handle and port number.
   void reuse_domid(DomId domid) {
     xen.destroy_domain(domid);
     create(domid);
@@ -66,7 +67,7 @@ class Identity : public KeptRingTest {
   std::shared_ptr<MemoryHypervisor::Page> page_;
 };
 
-TEST_F(Identity, F8_AMappedRingProvesIdentity) {
+TEST_F(Identity, F8_MappedRingProvesIdentity) {
   xen.set_handle(1, kNewHandle);
   lifecycle().scan_now();
   expect_kept();
@@ -76,7 +77,7 @@ TEST_F(Identity, F8_AMappedRingProvesIdentity) {
   EXPECT_THAT(run->observer.said, IsEmpty());
 }
 
-TEST_F(Identity, AFrozenRingProvesIdentity) {
+TEST_F(Identity, DisabledRingProvesIdentity) {
   run->server.freeze(*connection(1));
   xen.set_handle(1, kNewHandle);
   lifecycle().scan_now();
@@ -86,7 +87,7 @@ TEST_F(Identity, AFrozenRingProvesIdentity) {
   EXPECT_NE(run->head.tree().find("/mine"), nullptr);
 }
 
-TEST_F(Identity, AStubDomainKeepsItsTarget) {
+TEST_F(Identity, StubDomainKeepsTarget) {
   ASSERT_TRUE(lifecycle().set_target(2, 1));
   for (const DomId domid : {DomId{1}, DomId{2}}) xen.set_handle(domid, kNewHandle);
   lifecycle().scan_now();
@@ -97,7 +98,7 @@ TEST_F(Identity, AStubDomainKeepsItsTarget) {
   EXPECT_EQ(connection(2)->caller().target, 1);
 }
 
-TEST_F(Identity, F8_AnInheritedChannelProvesIdentity) {
+TEST_F(Identity, F8_InheritedChannelProvesIdentity) {
   die();
   xen.set_handle(1, kNewHandle);
   start();
@@ -106,7 +107,7 @@ TEST_F(Identity, F8_AnInheritedChannelProvesIdentity) {
   expect_kept();
 }
 
-TEST_F(Identity, AGuestThatReconnectedFromAnotherPortIsKept) {
+TEST_F(Identity, GuestThatReconnectedFromAnotherPortKeepsIdentity) {
   die();
   xen.move_channel(1, port_of(1), 40);
   start();
@@ -114,7 +115,7 @@ TEST_F(Identity, AGuestThatReconnectedFromAnotherPortIsKept) {
   EXPECT_NE(run->head.tree().find("/mine"), nullptr);
 }
 
-TEST_F(Identity, TheTimerRecordsANewHandle) {
+TEST_F(Identity, TimerRecordsNewHandle) {
   advance(1);
   xen.set_handle(1, kNewHandle);
   advance(2);
@@ -122,14 +123,14 @@ TEST_F(Identity, TheTimerRecordsANewHandle) {
   expect_kept();
 }
 
-TEST_F(Identity, F8_J7_APortThatCanBeBoundAgainProvesNothing) {
+TEST_F(Identity, F8_J7_RebindingPortDoesNotProveIdentity) {
   die(false);
   xen.set_handle(1, kNewHandle);
   start();
   expect_replaced("its handle changed from 01000000-0000-0000-0000-000000000000 to 77000000-");
 }
 
-TEST_F(Identity, F8_J7_ReuseBetweenTheCheckAndTheMappingIsDetected) {
+TEST_F(Identity, F8_J7_DetectsDomidReuseBetweenCheckAndMapping) {
   die();
   xen.before_map = [this] {
     reuse_domid(1);
@@ -139,7 +140,7 @@ TEST_F(Identity, F8_J7_ReuseBetweenTheCheckAndTheMappingIsDetected) {
   EXPECT_FALSE(run->domains.introduced(1));
 }
 
-TEST_F(Identity, AHandleChangeBetweenTheCheckAndTheMappingKeepsTheDomain) {
+TEST_F(Identity, HandleChangeBetweenCheckAndMappingKeepsIdentity) {
   die();
   xen.before_map = [this] { xen.set_handle(1, kNewHandle); };
   start();
@@ -147,21 +148,21 @@ TEST_F(Identity, AHandleChangeBetweenTheCheckAndTheMappingKeepsTheDomain) {
   expect_kept();
 }
 
-TEST_F(Identity, F8_J7_ReuseWithTheSameHandleIsDetectedAfterACrash) {
+TEST_F(Identity, F8_J7_DetectsDomidReuseWithSameHandleAfterCrash) {
   die();
   reuse_domid(1);
   start();
   expect_replaced("its ring page");
 }
 
-TEST_F(Identity, F8_J7_ReuseWithTheSameHandleIsDetectedAfterAGracefulStop) {
+TEST_F(Identity, F8_J7_DetectsDomidReuseWithSameHandleAfterCleanShutdown) {
   stop();
   reuse_domid(1);
   start_anew();
   expect_replaced("its ring page");
 }
 
-TEST_F(Identity, F8_J7_ReuseByADomainThatIsNotBuiltYetIsDetected) {
+TEST_F(Identity, F8_J7_DetectsDomidReuseByDomainUnderConstruction) {
   die(false);
   reuse_domid(1);
   hide_page();
@@ -170,14 +171,14 @@ TEST_F(Identity, F8_J7_ReuseByADomainThatIsNotBuiltYetIsDetected) {
   expect_replaced("its ring page");
 }
 
-TEST_F(Identity, AGuestThatClearedItsFeaturesSurvivesAGracefulStop) {
+TEST_F(Identity, GuestWithClearedFeaturesSurvivesCleanShutdown) {
   guest(1).page().set_features(0);
   stop();
   start_anew();
   expect_kept();
 }
 
-TEST_F(Identity, AWaitingRingKeepsItsChannelAsProof) {
+TEST_F(Identity, ChannelOfWaitingRingProvesIdentity) {
   hide_page();
   for (std::uint8_t round = 0; round < 2; ++round) {
     restart();
@@ -191,17 +192,17 @@ TEST_F(Identity, AWaitingRingKeepsItsChannelAsProof) {
   expect_kept();
 }
 
-TEST_F(Identity, F8_J7_AWaitingRingIsNotAttachedToANewDomain) {
+TEST_F(Identity, F8_J7_WaitingRingIsNotAttachedToNewDomain) {
   hide_page();
   restart();
   const std::size_t bound = xen.bound();
   reuse_domid(1);
   advance(1);
   expect_replaced("its ring page");
-  EXPECT_EQ(xen.bound(), bound - 1) << "the inherited channel is released";
+  EXPECT_EQ(xen.bound(), bound - 1) << "the inherited channel should be released";
 }
 
-TEST_F(Identity, F8_J7_IntroducingTheSuccessorOfAWaitingRingStartsANewDomain) {
+TEST_F(Identity, F8_J7_IntroducingReusedDomidOfWaitingRingStartsNewDomain) {
   const Incarnation before = incarnation(1);
   hide_page();
   restart();
@@ -211,7 +212,7 @@ TEST_F(Identity, F8_J7_IntroducingTheSuccessorOfAWaitingRingStartsANewDomain) {
   EXPECT_EQ(read(1, "/mine"), "ENOENT");
 }
 
-TEST_F(Identity, ADomainWithoutARingIsTheSameIfNoDomainWasDestroyed) {
+TEST_F(Identity, DomainWithoutRingKeepsIdentityIfNoDomainWasDestroyed) {
   watch_domains();
   create(3);
   const Incarnation before = lifecycle().life_of(3, Lifecycle::Check::kYes).value();
@@ -219,7 +220,7 @@ TEST_F(Identity, ADomainWithoutARingIsTheSameIfNoDomainWasDestroyed) {
   EXPECT_EQ(lifecycle().life_of(3, Lifecycle::Check::kYes), before);
 }
 
-TEST_F(Identity, F8_J7_AnUnhandledVirqLeavesADomainWithoutARingUnproven) {
+TEST_F(Identity, F8_J7_DomainWithoutRingLosesIdentityIfVirqIsPending) {
   watch_domains();
   create(3);
   const Incarnation before = lifecycle().life_of(3, Lifecycle::Check::kYes).value();
@@ -229,7 +230,7 @@ TEST_F(Identity, F8_J7_AnUnhandledVirqLeavesADomainWithoutARingUnproven) {
   lifecycle().refresh_handles();
   EXPECT_NE(lifecycle().life_of(3, Lifecycle::Check::kYes), before);
   pass();
-  EXPECT_EQ(incarnation(2), 0U) << "the VIRQ that the check read is still handled";
+  EXPECT_EQ(incarnation(2), 0U) << "the VIRQ that the check consumed must still be handled";
 }
 
 // Domain 1 is in the middle of xenopsd's soft reset: it has no ports.
@@ -249,39 +250,39 @@ class SoftReset : public Identity {
   }
 };
 
-TEST_F(SoftReset, F3_TheDomainSurvivesCrashesOfTheDaemon) {
+TEST_F(SoftReset, F3_DomainSurvivesDaemonCrashes) {
   restart();
   restart(false);
   finish();
 }
 
-TEST_F(SoftReset, F3_TheDomainSurvivesAGracefulStop) {
+TEST_F(SoftReset, F3_DomainSurvivesCleanShutdown) {
   stop();
   start_anew();
   finish();
 }
 
-TEST_F(SoftReset, F3_ClearedFeaturesAreNotEvidenceOfANewDomain) {
+TEST_F(SoftReset, F3_ClearedFeaturesDoNotImplyNewDomain) {
   guest(1).page().set_features(0);
   restart();
   finish();
 }
 
-TEST_F(SoftReset, F3_LackOfMemoryIsNotEvidenceOfANewDomain) {
+TEST_F(SoftReset, F3_OutOfMemoryDoesNotImplyNewDomain) {
   xen.map_errno = ENOMEM;
   restart();
   xen.map_errno = 0;
   finish();
 }
 
-TEST_F(SoftReset, F8_J7_ASuccessorWithTheSameHandleInheritsNothing) {
+TEST_F(SoftReset, F8_J7_NewDomainWithSameHandleInheritsNothing) {
   restart();
   reuse_domid(1);
   advance(1);
   expect_replaced("its ring page");
 }
 
-TEST_F(SoftReset, F8_J7_AZeroedPageWithoutAPortIsANewDomain) {
+TEST_F(SoftReset, F8_J7_ZeroedPageWithoutPortImpliesNewDomain) {
   die(false);
   reuse_domid(1);
   xen.at(1).channels.clear();
@@ -289,7 +290,7 @@ TEST_F(SoftReset, F8_J7_AZeroedPageWithoutAPortIsANewDomain) {
   expect_replaced("its ring page");
 }
 
-TEST_F(SoftReset, AGuestThatClearsItsPageHarmsNoOtherDomain) {
+TEST_F(SoftReset, GuestThatClearsItsPageDoesNotAffectOthers) {
   const Incarnation other = incarnation(2);
   ASSERT_EQ(write(2, "/other", "2"), "OK");
   ASSERT_EQ(call(2, wire::kWatch, zstrings({"/other", "t"})), "OK");
@@ -302,7 +303,7 @@ TEST_F(SoftReset, AGuestThatClearsItsPageHarmsNoOtherDomain) {
   EXPECT_EQ(call(2, wire::kWatch, zstrings({"/other", "t"})), "EEXIST");
 }
 
-TEST_F(Identity, AGuestThatClearsItsPageButKeepsItsChannelIsKept) {
+TEST_F(Identity, GuestThatClearsPageButKeepsChannelKeepsIdentity) {
   die();
   xen.at(1).page->bytes = {};
   start();
@@ -339,7 +340,7 @@ class CancelledSuspend : public Identity {
   std::uint32_t tx_ = 0;
 };
 
-TEST_F(CancelledSuspend, F3_KeepsTheSessionOnce) {
+TEST_F(CancelledSuspend, F3_PreservesSessionOnFirstIntroduceOnly) {
   shut_down();
   xen.resume(1);
   introduce_again();
@@ -347,7 +348,7 @@ TEST_F(CancelledSuspend, F3_KeepsTheSessionOnce) {
   expect_reset();
 }
 
-TEST_F(CancelledSuspend, F3_KeepsTheSessionIfAScanComesFirst) {
+TEST_F(CancelledSuspend, F3_PreservesSessionIfScanRunsFirst) {
   shut_down();
   xen.resume(1);
   lifecycle().scan_now();
@@ -355,7 +356,7 @@ TEST_F(CancelledSuspend, F3_KeepsTheSessionIfAScanComesFirst) {
   expect_session_kept();
 }
 
-TEST_F(CancelledSuspend, F3_KeepsTheSessionAcrossARestart) {
+TEST_F(CancelledSuspend, F3_PreservesSessionAcrossRestart) {
   shut_down();
   die();
   xen.resume(1);
@@ -365,7 +366,7 @@ TEST_F(CancelledSuspend, F3_KeepsTheSessionAcrossARestart) {
   expect_session_kept();
 }
 
-TEST_F(CancelledSuspend, F3_KeepsTheSessionOfAWaitingRing) {
+TEST_F(CancelledSuspend, F3_PreservesSessionOfWaitingRing) {
   shut_down();
   hide_page();
   restart();
@@ -376,25 +377,25 @@ TEST_F(CancelledSuspend, F3_KeepsTheSessionOfAWaitingRing) {
   expect_session_kept();
 }
 
-TEST_F(CancelledSuspend, F3_OtherShutdownsResetTheRing) {
+TEST_F(CancelledSuspend, F3_OtherShutdownReasonsResetRing) {
   shut_down(kCrash);
   xen.resume(1);
   expect_reset();
 }
 
-TEST_F(CancelledSuspend, F3_ADomainThatIsStillSuspendedIsReset) {
+TEST_F(CancelledSuspend, F3_ResetsRingOfDomainThatIsStillSuspended) {
   shut_down();
   expect_reset();
 }
 
-TEST_F(CancelledSuspend, F3_AClosedChannelResetsTheRing) {
+TEST_F(CancelledSuspend, F3_ClosedChannelResetsRing) {
   shut_down();
   xen.soft_reset(1);
   xen.at(1).channels[port_of(1)] = 0;
   expect_reset();
 }
 
-TEST_F(CancelledSuspend, A18_AFrozenRingIsRevived) {
+TEST_F(CancelledSuspend, A18_ReenablesDisabledRing) {
   run->server.freeze(*connection(1));
   shut_down();
   xen.resume(1);

@@ -1,5 +1,6 @@
-// Guests on rings that outlive the daemon: pages, event channels, session area and journal stay
-// when it dies, which it may do at each of its calls to the world.
+// The fixture for rings that are preserved across daemon restarts. The daemon runs inside the test
+// process, and a crash can be injected at each of its calls to the hypervisor, the journal or the
+// observer. The ring pages, event channels, session area and journal survive the crash.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -35,18 +36,18 @@
 
 namespace vxs::test {
 
-// What ends a daemon.
+// Thrown to simulate a crash of the daemon.
 struct Killed {};
 
-// Counts the daemon's calls to the world, and ends it at one of them.
+// Counts the crash points that the daemon reaches, and throws SimulatedCrash at a chosen one.
 class Death {
  public:
-  // After `calls` more; -1: never.
+  // Crashes after `calls` more crash points have been passed. -1 disarms the injector.
   void in(int calls) {
     left_ = calls;
     in_request_ = false;
   }
-  // In the next request that is begun.
+  // Crashes at the start of the next request.
   void in_request() { in_request_ = true; }
   void request() {
     if (in_request_) throw Killed{};
@@ -66,6 +67,7 @@ class Death {
   int calls_ = 0;
 };
 
+/// Adds crash points to request handling, and collects warnings and errors in `messages`.
 class DeadlyObserver final : public daemon::Observer {
  public:
   explicit DeadlyObserver(Death& death) : death_(death) {
@@ -80,8 +82,8 @@ class DeadlyObserver final : public daemon::Observer {
                    std::string_view) override {
     death_.call();
   }
-  // Every reply and event that is queued for a guest, among others. What goes down does so in
-  // destructors, too.
+  // Usage increases include every reply and event that is queued for a guest. Decreases are not
+  // crash points, because they also happen in destructors.
   void usage(DomId, std::string_view, std::uint64_t, std::int64_t difference) override {
     if (difference > 0) death_.call();
   }
@@ -94,9 +96,10 @@ class DeadlyObserver final : public daemon::Observer {
   Death& death_;
 };
 
-// A real journal; the daemon may die before and after each record.
+// Wraps a real journal and adds a crash point before and after each append.
 class DeadlyJournal final : public store::Journal {
  public:
+  /// Requests, each identified by its connection and ordinal.
   using Requests = std::multiset<std::pair<ConnectionId, std::uint64_t>>;
   DeadlyJournal(std::unique_ptr<store::Journal> real, Death& death, Requests& done)
       : real_(std::move(real)), death_(death), done_(done) {}
@@ -134,7 +137,7 @@ class DeadlyJournal final : public store::Journal {
 
 class KeptRingTest : public testing::Test {
  protected:
-  // One process.
+  // The state of one daemon process.
   struct Run {
     Run(KeptRingTest& test, std::unique_ptr<store::Journal> opened, store::Tree tree)
         : journal(std::move(opened), test.death, test.done),
@@ -179,7 +182,7 @@ class KeptRingTest : public testing::Test {
     std::filesystem::remove_all(directory_, ignored);
   }
 
-  // What the daemon's main program does at a start.
+  // Starts a daemon with the same steps as the real start-up code.
   void open(std::unique_ptr<daemon::SessionArea> area) {
     open(daemon::Sessions::over(std::move(area)));
   }
@@ -229,7 +232,8 @@ class KeptRingTest : public testing::Test {
     flush();
     xen.at_each_call = [this] { death.call(); };
   }
-  // The daemon is dead. Nothing of it does anything any more.
+  // Abandons the current daemon without any clean-up, as in a crash. `keep_event_fd` is whether the
+  // event-channel descriptor, and with it the port bindings, survives.
   void die(bool descriptor_kept = true) {
     death.in(-1);
     xen.daemon_died(descriptor_kept);
@@ -240,6 +244,7 @@ class KeptRingTest : public testing::Test {
     die(descriptor_kept);
     start();
   }
+  /// Starts a daemon that inherits the session area and the sockets.
   void start() {
     if (sockets_.empty()) return open(daemon::test::adopt(area_fd_.get()));
     supervisor::Inheritance inherited;
@@ -262,13 +267,14 @@ class KeptRingTest : public testing::Test {
     run->sockets->accepted(sockets_.size(), process::Descriptor(::dup(ends[0])));
     return process::Descriptor(ends[1]);
   }
-  // An orderly end, and with the supervisor goes the session area.
+  // Simulates a clean shutdown, which saves at most `max_bytes` of ring state. The session area is
+  // lost, because the supervisor exits too.
   void stop(std::size_t most = 1U << 20) {
     run->rings.note_indices();
     saved_ = run->kept->save(most).bytes;
     die(false);
   }
-  // The first daemon of a supervisor.
+  // Starts a daemon with an empty session area, as a new supervisor does.
   void start_anew() {
     auto area = daemon::test::make_area(kArea);
     area_fd_ = process::Descriptor(::dup(area->fd()));
@@ -281,6 +287,7 @@ class KeptRingTest : public testing::Test {
     run->rings.flush();
     run->kept->published(released);
   }
+  /// Runs one loop iteration.
   void pass() {
     run->loop.run_once(true);
     run->sockets->serve_backlog();
@@ -288,7 +295,7 @@ class KeptRingTest : public testing::Test {
     run->server.end_of_pass();
     flush();
   }
-  // A pass; if the daemon dies in it, there is another one afterwards.
+  // Runs one loop iteration, and restarts the daemon if it crashes.
   void pass_or_restart() {
     try {
       pass();
@@ -298,7 +305,7 @@ class KeptRingTest : public testing::Test {
     }
   }
 
-  // A domain with a page, not introduced.
+  // Creates a domain with a ring page, but does not introduce it.
   support::RingGuest& create(DomId domid) {
     auto& domain = xen.add_domain(domid, port_of(domid));
     domain.info.handle[0] = static_cast<std::uint8_t>(domid);
@@ -325,7 +332,8 @@ class KeptRingTest : public testing::Test {
     return guest.page().load(offset);
   }
 
-  // One request, and its answer; events are kept. Restarts on the way.
+  // Sends a request and returns its reply, restarting the daemon if it crashes. Watch events are
+  // collected in `events`.
   std::string call(DomId domid, std::uint32_t type, std::string_view payload,
                    std::uint32_t tx_id = 0) {
     auto& from = guest(domid);
@@ -350,7 +358,7 @@ class KeptRingTest : public testing::Test {
         return text;
       }
     }
-    return "no answer";
+    return "no reply";
   }
   std::string write(DomId domid, const std::string& path, const std::string& value,
                     std::uint32_t tx_id = 0) {
@@ -361,8 +369,9 @@ class KeptRingTest : public testing::Test {
   }
 
   [[nodiscard]] int area_fd() const { return area_fd_.get(); }
-  // In a process that looks what would become of it if the daemon died now: everything that
-  // outlives it is private from here on, and the next one is started. Guests' ring views stay.
+  // Simulates a crash and restart on private copies of the journal, session area and ring pages,
+  // leaving the originals unchanged. Call it only in a forked child. The guests' ring views stay
+  // valid.
   void take_copies() {
     const std::string copy = directory_ + "-" + std::to_string(::getpid());
     std::filesystem::copy(directory_, copy, std::filesystem::copy_options::recursive);
@@ -381,7 +390,7 @@ class KeptRingTest : public testing::Test {
       }
     }
     for (const auto& [domid, page] : pages_) {
-      // In its place: whoever has a pointer to the page has one to the copy.
+      // Map the copy at the same address, so that existing pointers to the page refer to it.
       const auto bytes = page->bytes;
       void* const at = ::mmap(page->bytes.data(), bytes.size(), PROT_READ | PROT_WRITE,
                               MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0);
@@ -392,10 +401,10 @@ class KeptRingTest : public testing::Test {
     directory_ = copy;
     area_fd_ = process::Descriptor(::dup(area->fd()));
     start();
-    // The process ends without a destructor.
+    // Clean up now, because the child exits without running destructors.
     std::filesystem::remove_all(copy);
   }
-  /// The index of a ring's slot. Of a daemon that is dead, too.
+  /// Returns the index of a ring's slot. Also works while no daemon is running.
   std::uint32_t slot_of(DomId domid) {
     const daemon::test::RawArea raw(area_fd());
     for (std::uint32_t index = 0; index < raw.header().slots; ++index) {
@@ -411,8 +420,8 @@ class KeptRingTest : public testing::Test {
 
   Death death;
   int deaths = 0;
-  std::optional<std::size_t> restored;  // rings, by the last start
-  DeadlyJournal::Requests done;         // by which a commit was made; by each one at most
+  std::optional<std::size_t> restored;  // number of saved rings that the last start restored
+  DeadlyJournal::Requests done;         // requests that made a commit; each must appear only once
   store::PermTable perms;
   store::TreeStats stats;
   ManualClock clock;

@@ -1,5 +1,5 @@
-// Rings outlive the daemon: it is killed at each of its calls to the world, and guests notice
-// nothing.
+// Tests that rings survive daemon crashes. A crash is injected at each crash point in turn, and
+// must not be visible to guests.
 #include <algorithm>
 
 #include "tests/daemon/rings/kept_fixture.hh"
@@ -13,19 +13,19 @@ bool has(const std::vector<std::string>& texts, const std::string& text) {
   return std::find(texts.begin(), texts.end(), text) != texts.end();
 }
 
-// --- one death at the n-th call ------------------------------------------------
+// --- one crash at the nth crash point --------------------------------------------
 
 class KeptRingDeath : public KeptRingTest, public testing::WithParamInterface<int> {
  protected:
   void TearDown() override {
     for (const auto& request : done) {
-      EXPECT_EQ(done.count(request), 1U)
-          << "connection " << request.first << " request " << request.second << " was done twice";
+      EXPECT_EQ(done.count(request), 1U) << "connection " << request.first << " request "
+                                         << request.second << " was executed twice";
     }
   }
 };
 
-TEST_P(KeptRingDeath, EveryRequestIsAnsweredOnceAndNoEventIsLost) {
+TEST_P(KeptRingDeath, EachRequestGetsOneReplyAndNoEventIsLost) {
   introduce(1);
   introduce(2);
   death.in(GetParam());
@@ -49,7 +49,7 @@ TEST_P(KeptRingDeath, EveryRequestIsAnsweredOnceAndNoEventIsLost) {
   EXPECT_EQ(deaths, death.due() ? 0 : 1) << "calls: " << death.calls();
 }
 
-TEST_P(KeptRingDeath, PipelinedRequestsAreAnsweredInOrder) {
+TEST_P(KeptRingDeath, PipelinedRepliesStayInOrder) {
   auto& guest = introduce(1);
   std::string bytes;
   constexpr std::uint32_t kRequests = 12;
@@ -84,13 +84,14 @@ TEST_P(KeptRingDeath, PipelinedRequestsAreAnsweredInOrder) {
   EXPECT_EQ(guest.half(), 0U);
 }
 
-TEST_P(KeptRingDeath, A20_ARingThatConnectsAnewBeginsAnewOrNotAtAll) {
+TEST_P(KeptRingDeath, A20_ReconnectIsAtomic) {
   auto& guest = introduce(1);
   introduce(2);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
   const auto tx =
       static_cast<std::uint32_t>(std::stoul(call(1, wire::kTransactionStart, zstrings({""}))));
-  guest.put(RingGuest::frame(wire::kWrite, std::string(2000, 'x')));  // half of one
+  // only part of the request fits
+  guest.put(RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
   signal(1);
   pass();
   ASSERT_EQ(write(2, "/w", "1"), "OK");
@@ -102,14 +103,14 @@ TEST_P(KeptRingDeath, A20_ARingThatConnectsAnewBeginsAnewOrNotAtAll) {
   }
   ASSERT_EQ(guest.page().connection(), protocol::kRingConnected);
   guest.forget();
-  // Right away, without a death in between that nobody would see.
+  // The old session must already be gone, without a further restart.
   EXPECT_EQ(call(1, wire::kTransactionEnd, zstrings({"T"}), tx), "ENOENT");
   EXPECT_EQ(call(1, wire::kUnwatch, zstrings({"/w", "t"})), "ENOENT");
   EXPECT_EQ(write(1, "/w", "2"), "OK");
   EXPECT_EQ(read(2, "/w"), "2");
 }
 
-TEST_P(KeptRingDeath, F3_ARingThatIsIntroducedAgainBeginsAnewOrNotAtAll) {
+TEST_P(KeptRingDeath, F3_ReintroductionIsAtomic) {
   auto& guest = introduce(1);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
   ASSERT_NE(word(guest, protocol::kRingReqCons), 0U);
@@ -120,7 +121,7 @@ TEST_P(KeptRingDeath, F3_ARingThatIsIntroducedAgainBeginsAnewOrNotAtAll) {
       break;
     } catch (const Killed&) {
       restart();
-      // What the journal says of its session is what page and slot are.
+      // The page and the slot must be reset if and only if the journal has recorded the reset.
       const bool anew = run->domains.watches_in_order(connection(1)->id()).empty();
       EXPECT_EQ(word(guest, protocol::kRingReqCons) == 0, anew);
       EXPECT_EQ(word(guest, protocol::kRingRspProd) == 0, anew);
@@ -131,13 +132,14 @@ TEST_P(KeptRingDeath, F3_ARingThatIsIntroducedAgainBeginsAnewOrNotAtAll) {
   EXPECT_EQ(word(guest, protocol::kRingReqProd), 0U);
   EXPECT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
   restart();
-  EXPECT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "EEXIST") << "not once more";
+  EXPECT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "EEXIST")
+      << "the restart must not repeat the reset";
 }
 
-TEST_P(KeptRingDeath, F3_ASoftResetIsNoDeath) {
+TEST_P(KeptRingDeath, F3_SoftResetIsNotTreatedAsDomainDestruction) {
   auto& guest = introduce(1);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
-  // All its ports close, and it has another one for the store.
+  // A soft reset closes all of the domain's ports, and the domain gets a new store port.
   xen.close_channels_to(1);
   xen.at(1).channels.clear();
   xen.at(1).channels[port_of(1)] = 0;
@@ -150,12 +152,12 @@ TEST_P(KeptRingDeath, F3_ASoftResetIsNoDeath) {
       break;
     } catch (const Killed&) {
       restart();
-      ASSERT_NE(connection(1), nullptr) << "taken for dead";
+      ASSERT_NE(connection(1), nullptr) << "the domain was treated as destroyed";
       if (run->domains.watches_in_order(connection(1)->id()).empty()) break;
     }
   }
   death.in(-1);
-  EXPECT_NE(xen.at(1).channels[other], 0U) << "bound";
+  EXPECT_NE(xen.at(1).channels[other], 0U) << "the new port should be bound";
   EXPECT_EQ(word(guest, protocol::kRingReqProd), 0U);
   guest.put(RingGuest::frame(wire::kRead, zstrings({"/"}), 0, 9));
   xen.signal(1, other);
@@ -164,7 +166,7 @@ TEST_P(KeptRingDeath, F3_ASoftResetIsNoDeath) {
   guest.forget();
 }
 
-TEST_P(KeptRingDeath, F2_AnIntroductionIsWholeOrNotThere) {
+TEST_P(KeptRingDeath, F2_IntroductionIsAtomic) {
   auto& guest = create(1);
   guest.page().store(protocol::kRingReqCons, 77);
   guest.page().store(protocol::kRingReqProd, 77);
@@ -184,10 +186,10 @@ TEST_P(KeptRingDeath, F2_AnIntroductionIsWholeOrNotThere) {
   EXPECT_EQ(word(guest, protocol::kRingReqCons), 0U);
   EXPECT_EQ(guest.page().connection(), protocol::kRingConnected);
   EXPECT_EQ(write(1, "/a", "1"), "OK");
-  EXPECT_EQ(run->kept->open_count(), 2U) << "dom0's and its own";
+  EXPECT_EQ(run->kept->open_count(), 2U) << "expected one slot each for dom0 and the guest";
 }
 
-TEST_P(KeptRingDeath, AReleasedRingLeavesNothingBehind) {
+TEST_P(KeptRingDeath, ReleaseFreesAllRingState) {
   introduce(1);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
   death.in(GetParam());
@@ -208,9 +210,9 @@ TEST_P(KeptRingDeath, AReleasedRingLeavesNothingBehind) {
 
 INSTANTIATE_TEST_SUITE_P(AtEachCall, KeptRingDeath, testing::Range(0, 140));
 
-// --- what else happens meanwhile -------------------------------------------------
+// --- other restart scenarios -----------------------------------------------------
 
-TEST_F(KeptRingTest, EverythingOfASessionGoesOn) {
+TEST_F(KeptRingTest, WholeSessionSurvivesRestarts) {
   auto& guest = introduce(1);
   introduce(2);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t", "1"})), "OK");
@@ -220,7 +222,7 @@ TEST_F(KeptRingTest, EverythingOfASessionGoesOn) {
   events.clear();
   const std::string large(1900, 'z');
   ASSERT_EQ(write(2, "/large", large), "OK");
-  // Half of a large reply is in the ring, more of them are queued, and half a request came.
+  // Leave one large reply partly written, two more queued, and a request partly received.
   std::string asked;
   for (std::uint32_t id = 1; id <= 3; ++id) {
     asked += RingGuest::frame(wire::kRead, zstrings({"/large"}), 0, id);
@@ -233,7 +235,7 @@ TEST_F(KeptRingTest, EverythingOfASessionGoesOn) {
   signal(1);
   for (int i = 0; i < 3; ++i) pass();
   EXPECT_EQ(word(guest, protocol::kRingReqCons), word(guest, protocol::kRingReqProd))
-      << "the part of what never fits is taken";
+      << "the start of a request larger than the ring should be consumed";
   ASSERT_EQ(write(2, "/w/event", "1"), "OK");
   std::string rest = half.substr(700);
   std::vector<std::string> got;
@@ -260,12 +262,12 @@ TEST_F(KeptRingTest, EverythingOfASessionGoesOn) {
   EXPECT_EQ(read(2, "/made"), "in it");
 }
 
-TEST_F(KeptRingTest, ARingTakenInAndNotToldOfIsTold) {
+TEST_F(KeptRingTest, RestartCompletesInterruptedConsumerIndexUpdate) {
   auto& guest = introduce(1);
   ASSERT_EQ(write(1, "/a", "1"), "OK");
   const auto cons = word(guest, protocol::kRingReqCons);
   die();
-  // As if it had died between its slot's word and the page's.
+  // Simulate a crash after the slot was updated but before req_cons was advanced in the page.
   const daemon::test::RawArea raw(area_fd());
   raw.control(slot_of(1)).ring_taking = 20;
   guest.page().store(protocol::kRingReqCons, cons - 20);
@@ -274,7 +276,7 @@ TEST_F(KeptRingTest, ARingTakenInAndNotToldOfIsTold) {
   EXPECT_EQ(read(1, "/a"), "1");
 }
 
-TEST_F(KeptRingTest, AReplyHalfWayIsNotSentTwice) {
+TEST_F(KeptRingTest, PartlyWrittenReplyIsNotSentTwice) {
   for (const std::uint32_t seen : {0U, 9U, 19U}) {
     const DomId domid = static_cast<DomId>(1 + seen);
     auto& guest = introduce(domid);
@@ -284,7 +286,7 @@ TEST_F(KeptRingTest, AReplyHalfWayIsNotSentTwice) {
     const auto prod = word(guest, protocol::kRingRspProd);
     ASSERT_GE(prod, 19U);
     die();
-    // As if it had died while it wrote the reply's 19 bytes.
+    // Simulate a crash in the middle of writing the 19-byte reply.
     const daemon::test::RawArea raw(area_fd());
     auto& control = raw.control(slot_of(domid));
     control.out_sent -= 19;
@@ -303,7 +305,7 @@ TEST_F(KeptRingTest, AReplyHalfWayIsNotSentTwice) {
   }
 }
 
-TEST_F(KeptRingTest, A17_AnIndexOfRepliesThatCannotBeTrueFreezes) {
+TEST_F(KeptRingTest, A17_InconsistentReplyIndexAtRestartDisablesRing) {
   auto& guest = introduce(1);
   introduce(2);
   guest.put(RingGuest::frame(wire::kWrite, zstrings({"/a"}) + "1", 0, 7));
@@ -322,7 +324,7 @@ TEST_F(KeptRingTest, A17_AnIndexOfRepliesThatCannotBeTrueFreezes) {
   EXPECT_EQ(write(2, "/a", "1"), "OK");
   restart();
   EXPECT_TRUE(connection(1)->is_frozen());
-  // And connects anew (A18).
+  // Reconnecting re-enables the ring (A18).
   guest.page().set_connection(protocol::kRingReconnect);
   signal(1);
   pass();
@@ -331,7 +333,7 @@ TEST_F(KeptRingTest, A17_AnIndexOfRepliesThatCannotBeTrueFreezes) {
   EXPECT_EQ(read(1, "/a"), "1");
 }
 
-TEST_F(KeptRingTest, A16_ImpossibleIndicesFoundAtAStartFreeze) {
+TEST_F(KeptRingTest, A16_InvalidRequestIndexAtRestartDisablesRing) {
   auto& guest = introduce(1);
   introduce(2);
   ASSERT_EQ(write(1, "/a", "1"), "OK");
@@ -343,8 +345,8 @@ TEST_F(KeptRingTest, A16_ImpossibleIndicesFoundAtAStartFreeze) {
   EXPECT_EQ(write(2, "/a", "2"), "OK");
 }
 
-// As hvmloader does before it hands over to the guest's own drivers.
-TEST_F(KeptRingTest, AGuestMayWriteZeroesOverItsPageWheneverNothingIsUnderWay) {
+// hvmloader does this before it hands over to the guest's own drivers.
+TEST_F(KeptRingTest, IdleGuestMayZeroItsPage) {
   auto& guest = introduce(1);
   const auto zero = [&] {
     for (std::size_t at = 0; at < protocol::kRingPageSize; at += 4) guest.page().store(at, 0);
@@ -363,7 +365,7 @@ TEST_F(KeptRingTest, AGuestMayWriteZeroesOverItsPageWheneverNothingIsUnderWay) {
   EXPECT_EQ(guest.page().error(), 0U);
 }
 
-TEST_F(KeptRingTest, F8_ADomainThatDiedMeanwhileIsInheritedByNobody) {
+TEST_F(KeptRingTest, F8_SessionOfDomainDestroyedDuringRestartIsNotInherited) {
   introduce(1);
   introduce(2);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
@@ -373,12 +375,12 @@ TEST_F(KeptRingTest, F8_ADomainThatDiedMeanwhileIsInheritedByNobody) {
   start();
   EXPECT_EQ(connection(1), nullptr);
   EXPECT_EQ(run->kept->open_count(), 2U);
-  // Its domid comes again.
+  // A new domain reuses the domid.
   introduce(1);
   EXPECT_EQ(call(1, wire::kUnwatch, zstrings({"/w", "t"})), "ENOENT");
 }
 
-TEST_F(KeptRingTest, WithoutAKeptDescriptorItsPortsAreBoundAgain) {
+TEST_F(KeptRingTest, RebindsPortsIfEventDescriptorIsLost) {
   auto& guest = introduce(1);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");
   guest.put(RingGuest::frame(wire::kWrite, zstrings({"/half"}) + std::string(2000, 'h'), 0, 7),
@@ -402,17 +404,17 @@ TEST_F(KeptRingTest, WithoutAKeptDescriptorItsPortsAreBoundAgain) {
   EXPECT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "EEXIST");
 }
 
-TEST_F(KeptRingTest, APortThatWasTakenAndNotUnmaskedIsHeardAgain) {
+TEST_F(KeptRingTest, RestartUnmasksPortLeftMaskedByCrash) {
   introduce(1);
   ASSERT_EQ(write(1, "/a", "1"), "OK");
   signal(1);
-  ASSERT_TRUE(xen.next_pending().has_value()) << "taken by who dies now";
+  ASSERT_TRUE(xen.next_pending().has_value()) << "the old daemon should receive the event";
   restart();
   EXPECT_EQ(xen.bound(), 2U);
   EXPECT_EQ(read(1, "/a"), "1");
 }
 
-TEST_F(KeptRingTest, ARequestThatKillsTwoDaemonsIsRefusedAndItsRingFrozen) {
+TEST_F(KeptRingTest, PoisonRequestIsRejectedAndRingDisabled) {
   auto& guest = introduce(1);
   introduce(2);
   ASSERT_EQ(write(1, "/a", "1"), "OK");
@@ -439,8 +441,8 @@ TEST_F(KeptRingTest, ARequestThatKillsTwoDaemonsIsRefusedAndItsRingFrozen) {
   EXPECT_EQ(read(2, "/a"), "1");
 }
 
-// The words of its slot are as they should be, so it is taken up.
-TEST_F(KeptRingTest, Bug_RepliesThatWereScribbledOverLeadNoAccessAstray) {
+// The slot's control words are valid, so the slot is restored although its output is corrupt.
+TEST_F(KeptRingTest, Bug_CorruptQueuedRepliesCauseNoInvalidAccess) {
   introduce(2);
   ASSERT_EQ(write(2, "/large", std::string(1900, 'l')), "OK");
   for (const DomId domid : {DomId{1}, DomId{3}}) {
@@ -469,7 +471,7 @@ TEST_F(KeptRingTest, Bug_RepliesThatWereScribbledOverLeadNoAccessAstray) {
   }
 }
 
-TEST_F(KeptRingTest, ManyDeathsLeakNothing) {
+TEST_F(KeptRingTest, RepeatedCrashesLeakNoSlotsOrPorts) {
   introduce(1);
   for (int i = 0; i < 30; ++i) {
     ASSERT_EQ(write(1, "/a", std::to_string(i)), "OK");

@@ -1,7 +1,8 @@
-// Rings that outlive the daemon, at single instructions: a child serves them one instruction at a
-// time, and after each that changes page or session area a successor takes up copies of what there
-// is, as if the child had died there, and the guests get on with it. Of those that copy bytes which
-// no index names yet, after every sixteenth.
+// Tests that rings survive a crash at any machine instruction. A child process serves the rings
+// under ptrace, one instruction at a time. After each instruction that changes a ring page or the
+// session area, a new daemon starts on a copy of the state, as if the child had crashed there, and
+// the guests continue with that daemon. Of the instructions that only copy data that no index
+// covers yet, every sixteenth is tested.
 #include <sys/ptrace.h>
 #include <sys/wait.h>
 
@@ -20,7 +21,8 @@ using support::RingGuest;
 
 class KeptRingSteps : public KeptRingTest {
  protected:
-  // `serve` is what the child does; `check` what the guests do afterwards, with the next daemon.
+  // Single-steps `serve` in a child process. After each simulated crash, `check` runs the guests
+  // against the new daemon.
   void run_steps(const std::function<void()>& serve, const std::function<void()>& check) {
     std::fflush(nullptr);
     const pid_t child = ::fork();
@@ -40,7 +42,7 @@ class KeptRingSteps : public KeptRingTest {
     while (right) {
       ASSERT_EQ(::ptrace(PTRACE_SINGLESTEP, child, nullptr, nullptr), 0);
       ASSERT_EQ(::waitpid(child, &status, 0), child);
-      ASSERT_TRUE(WIFSTOPPED(status)) << "the child ended";
+      ASSERT_TRUE(WIFSTOPPED(status)) << "the child exited";
       if (WSTOPSIG(status) != SIGTRAP) break;
       if (!changed()) continue;
       ++checks;
@@ -49,18 +51,18 @@ class KeptRingSteps : public KeptRingTest {
     EXPECT_TRUE(right) << "after change " << checks;
     EXPECT_TRUE(!right || WSTOPSIG(status) == SIGSTOP) << "the child was stopped by a signal";
     EXPECT_GT(checks, 10);
-    std::printf("%d deaths\n", checks);
+    std::printf("%d simulated crashes\n", checks);
     ::kill(child, SIGKILL);
     ::waitpid(child, &status, 0);
   }
-  // All rings have their turn, whatever their event channels say.
+  // Serves every ring, whether or not its event channel is pending.
   void serve() {
     run->rings.scan(8);
     for (int i = 0; i < 3; ++i) pass();
   }
 
  private:
-  // In a process of its own, on copies of everything.
+  // Runs `check` in a separate process on copies of all state. Returns whether it passed.
   bool check_now(const std::function<void()>& check) {
     std::fflush(nullptr);
     const pid_t checker = ::fork();
@@ -74,7 +76,8 @@ class KeptRingSteps : public KeptRingTest {
     return ::waitpid(checker, &status, 0) == checker && WIFEXITED(status) &&
            WEXITSTATUS(status) == 0;
   }
-  // Asked after each instruction: nothing is copied that is as it was.
+  // Returns whether the last instruction changed the state in a way that needs a check. This runs
+  // after every instruction, so it copies only the regions that have changed.
   bool changed() {
     std::size_t end = 0;
     const auto look = [&](const void* bytes, std::size_t size) {
@@ -111,7 +114,7 @@ class KeptRingSteps : public KeptRingTest {
   std::unique_ptr<daemon::test::RawArea> raw_;
 };
 
-TEST_F(KeptRingSteps, ARequestIsTakenCarriedOutAndAnsweredOnce) {
+TEST_F(KeptRingSteps, RequestIsExecutedExactlyOnce) {
   auto& guest = introduce(1);
   auto& other = introduce(2);
   ASSERT_EQ(call(2, wire::kWatch, zstrings({"/w", "t"})), "OK");
@@ -138,7 +141,7 @@ TEST_F(KeptRingSteps, ARequestIsTakenCarriedOutAndAnsweredOnce) {
             });
 }
 
-TEST_F(KeptRingSteps, ALargeRequestAndALargeReplyInParts) {
+TEST_F(KeptRingSteps, LargeRequestAndReplyAreTransferredIntact) {
   auto& guest = introduce(1);
   introduce(2);
   const std::string large(1900, 'x');
@@ -165,7 +168,7 @@ TEST_F(KeptRingSteps, ALargeRequestAndALargeReplyInParts) {
             });
 }
 
-TEST_F(KeptRingSteps, A20_ARingConnectsAnewOrWasNotTouched) {
+TEST_F(KeptRingSteps, A20_ReconnectIsAtomic) {
   auto& guest = introduce(1);
   introduce(2);
   ASSERT_EQ(call(1, wire::kWatch, zstrings({"/w", "t"})), "OK");

@@ -1,5 +1,5 @@
-// Guests on rings in memory, the real RingServer and Server between them, and passes of the loop
-// made by hand.
+// The fixture for ring transport tests. It connects in-memory guests to the real RingServer and
+// Server, and lets the test run each loop iteration explicitly.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -18,12 +18,12 @@
 
 namespace vxs::test {
 
-// Does something in the middle of the next Server::handle().
+// Runs a callback in the middle of Server::handle(), and collects warnings.
 class InterruptingObserver final : public daemon::Observer {
  public:
   std::vector<std::string> warnings;
-  /// Called while the next TRANSACTION_START is carried out: like RELEASE, which ends rings, it
-  /// needs its bytes no more then.
+  /// Calls `callback` once, while the next TRANSACTION_START is executing. At that point the
+  /// request no longer needs its payload, as is the case when RELEASE detaches a ring.
   void interrupt(std::function<void()> what) { interruption_ = std::move(what); }
   void object(bool created, std::string_view kind, const void*) override {
     if (created && kind == "transaction" && interruption_) std::exchange(interruption_, nullptr)();
@@ -67,14 +67,14 @@ class RingTest : public testing::Test {
   struct Guest {
     DomId domid = 0;
     daemon::Port port = 0;
-    // Its page, kept as long as the guest lives: the daemon has a mapping of its own.
+    // Keeps the page alive for as long as the guest exists. The daemon has its own mapping.
     std::shared_ptr<MemoryHypervisor::Page> memory;
     std::unique_ptr<support::RingGuest> ring;
     daemon::Connection* connection = nullptr;
-    std::vector<std::string> got;  // as CoreTest::take() prints frames
+    std::vector<std::string> got;  // messages, formatted as in CoreTest::take()
   };
 
-  // A domain with a page, not attached.
+  // Creates a domain with a ring page, but does not attach the ring.
   Guest& create(DomId domid) {
     Guest& guest = guests[domid];
     guest.domid = domid;
@@ -94,7 +94,7 @@ class RingTest : public testing::Test {
     return server.add_connection(std::move(peer));
   }
   using Begin = daemon::Rings::Begin;
-  // An introduced domain, its first pass over.
+  // Introduces a domain, creating it if necessary, and runs one loop iteration.
   Guest& introduce(DomId domid, Begin begin = Begin::kFresh,
                    std::uint32_t features = daemon::kOfferedFeatures) {
     Guest& guest = guests.contains(domid) ? guests.at(domid) : create(domid);
@@ -104,20 +104,22 @@ class RingTest : public testing::Test {
     pass();
     return guest;
   }
-  // As RELEASE and death do.
+  // Detaches the ring and removes the connection, as RELEASE and domain destruction do.
   void release(Guest& guest) {
     rings.detach(guest.domid);
     server.remove_connection(*guest.connection);
     guest.connection = nullptr;
   }
 
+  /// Runs one loop iteration.
   void pass() {
     loop.run_once(true);
     rings.serve_backlog();
     server.end_of_pass();
     rings.flush();
   }
-  // Passes until nothing is left to do, at most `limit`; how many.
+  // Runs loop iterations until no work is left, but at most `limit`. Returns the number of
+  // iterations.
   int passes(int limit = 1000) {
     int count = 0;
     do {
@@ -129,7 +131,7 @@ class RingTest : public testing::Test {
   void signal(const Guest& guest) { xen.signal(guest.domid, guest.port); }
   static protocol::RingPageView page(const Guest& guest) { return guest.ring->page(); }
 
-  // Everything the guest finds in its ring.
+  // Reads all available replies and events from the ring into `guest.received`.
   void drain(Guest& guest) {
     bool any = false;
     while (guest.ring->take()) any = true;
@@ -149,7 +151,8 @@ class RingTest : public testing::Test {
     return std::exchange(guest.got, {});
   }
 
-  // Bytes into the ring, as many at a time as fit; passes and reads meanwhile.
+  // Writes `bytes` to the ring in chunks of at most `chunk_size`, running the loop and reading
+  // replies after each chunk.
   void send(Guest& guest, std::string_view bytes, std::size_t piece = protocol::kRingSize) {
     for (int i = 0; i < 100'000 && !bytes.empty(); ++i) {
       bytes.remove_prefix(guest.ring->put(bytes, piece));
@@ -157,9 +160,9 @@ class RingTest : public testing::Test {
       pass();
       drain(guest);
     }
-    EXPECT_TRUE(bytes.empty()) << "the daemon takes no more";
+    EXPECT_TRUE(bytes.empty()) << "the daemon stopped consuming the request";
   }
-  // One request and its answer.
+  // Sends a request and returns the first message received, which is normally its reply.
   std::string call(Guest& guest, std::uint32_t type, std::string_view payload,
                    std::uint32_t tx_id = 0) {
     (void)take(guest);
@@ -168,7 +171,7 @@ class RingTest : public testing::Test {
       pass();
       drain(guest);
     }
-    if (guest.got.empty()) return "no answer";
+    if (guest.got.empty()) return "no reply";
     const std::string answer = guest.got.front();
     guest.got.erase(guest.got.begin());
     return answer;

@@ -1,4 +1,4 @@
-// Life of a ring: attached, served, begun anew, detached.
+// Tests the lifecycle of a ring: attaching, serving, resetting and detaching.
 #include <cerrno>
 
 #include "tests/daemon/rings/ring_fixture.hh"
@@ -10,14 +10,14 @@ using daemon::kFeatureError;
 using daemon::kFeatureReconnect;
 using daemon::kOfferedFeatures;
 
-TEST_F(RingTest, A15_ARequestIsAnsweredOverTheRing) {
+TEST_F(RingTest, A15_ServesRequestsOverRing) {
   Guest& guest = introduce(1);
   EXPECT_EQ(write(guest, "/a", "value"), "OK");
   EXPECT_EQ(read(guest, "/a"), "value");
   EXPECT_EQ(read(guest, "/b"), "ENOENT");
 }
 
-TEST_F(RingTest, F2_IntroductionZeroesTheIndicesAndPublishesFeatures) {
+TEST_F(RingTest, F2_IntroductionZeroesIndicesAndPublishesFeatures) {
   Guest& guest = create(1);
   for (const auto offset : {protocol::kRingReqCons, protocol::kRingReqProd, protocol::kRingRspCons,
                             protocol::kRingRspProd}) {
@@ -32,26 +32,26 @@ TEST_F(RingTest, F2_IntroductionZeroesTheIndicesAndPublishesFeatures) {
   EXPECT_EQ(read(guest, "/"), "");
 }
 
-TEST_F(RingTest, A19_TheFeaturesWrittenAreThoseOfTheDomain) {
+TEST_F(RingTest, A19_PublishesPerDomainFeatures) {
   EXPECT_EQ(page(introduce(1, Begin::kFresh, kFeatureError)).features(), 2U);
 }
 
-TEST_F(RingTest, A19_ARestartOnlyAddsFeatures) {
+TEST_F(RingTest, A19_RestartOnlyAddsFeatures) {
   Guest& guest = create(1);
   page(guest).set_features(16 | kFeatureError);
   introduce(1, Begin::kResumed, kFeatureReconnect);
   EXPECT_EQ(page(guest).features(), 16U | kFeatureError | kFeatureReconnect);
 }
 
-TEST_F(RingTest, AttachTouchesNothingInThePage) {
+TEST_F(RingTest, AttachDoesNotModifyPage) {
   Guest& guest = create(1);
   for (auto& byte : guest.memory->bytes) byte = std::byte{0xa5};
   ASSERT_TRUE(rings.attach(1, guest.port, false));
-  passes();  // the new binding's event comes before anybody is served
+  passes();  // the new binding's initial event arrives before serve() is called
   for (const auto byte : guest.memory->bytes) ASSERT_EQ(byte, std::byte{0xa5});
 }
 
-TEST_F(RingTest, A22_ADomainWithoutAGrantIsRefusedAndNothingIsKept) {
+TEST_F(RingTest, A22_FailedAttachReportsErrorAndLeaksNothing) {
   create(1);
   xen.map_errno = EINVAL;
   const auto unmapped = rings.attach(1, 11, true);
@@ -68,10 +68,10 @@ TEST_F(RingTest, A22_ADomainWithoutAGrantIsRefusedAndNothingIsKept) {
   EXPECT_EQ(xen.bound(), 0U);
   xen.bind_errno = 0;
   EXPECT_EQ(rings.attach(1, 11, true), 11U);
-  EXPECT_EQ(rings.attach(1, 11, true).error().code, EBUSY) << "attached already";
+  EXPECT_EQ(rings.attach(1, 11, true).error().code, EBUSY) << "the ring is already attached";
 }
 
-TEST_F(RingTest, A23_ThePortInThePageGoesBeforeThatOfIntroduce) {
+TEST_F(RingTest, A23_PortInPageOverridesPortFromIntroduce) {
   Guest& guest = create(1);
   xen.at(1).channels[99] = 0;
   page(guest).set_evtchn_port(99);
@@ -80,7 +80,7 @@ TEST_F(RingTest, A23_ThePortInThePageGoesBeforeThatOfIntroduce) {
   EXPECT_EQ(rings.attach(1, guest.port, false), guest.port);
 }
 
-TEST_F(RingTest, A21_IntroductionAnswersAWaitingConnectionWord) {
+TEST_F(RingTest, A21_IntroductionCompletesPendingReconnect) {
   Guest& guest = create(1);
   page(guest).set_connection(1);
   introduce(1);
@@ -89,7 +89,7 @@ TEST_F(RingTest, A21_IntroductionAnswersAWaitingConnectionWord) {
   EXPECT_EQ(read(guest, "/"), "");
 }
 
-TEST_F(RingTest, A24_TheOwnRingIsAnOrdinaryRingOfTheStoreDomain) {
+TEST_F(RingTest, A24_StoreDomainRingIsServedAsPrivilegedRing) {
   Guest& kernel = create(0);
   xen.own_port = kernel.port;
   ASSERT_TRUE(rings.attach_own(0));
@@ -98,16 +98,17 @@ TEST_F(RingTest, A24_TheOwnRingIsAnOrdinaryRingOfTheStoreDomain) {
   rings.serve(0, *kernel.connection, Begin::kFresh);
   EXPECT_EQ(xen.at(0).notified, 1U) << "the kernel waits for the first event";
   EXPECT_EQ(call(kernel, wire::kGetDomainPath, zstrings({"3"})), "/local/domain/3");
-  EXPECT_EQ(call(kernel, wire::kIsDomainIntroduced, zstrings({"0"})), "T") << "privileged";
+  EXPECT_EQ(call(kernel, wire::kIsDomainIntroduced, zstrings({"0"})), "T")
+      << "the ring should be privileged";
 }
 
-TEST_F(RingTest, A20_AGuestConnectsAnew) {
+TEST_F(RingTest, A20_ReconnectResetsSession) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
   ASSERT_EQ(call(guest, wire::kTransactionStart, zstrings({""})), "1");
   passes();
-  // Half a request and unread replies are in the ring; the indices are anywhere.
+  // Leave a partial request and unread replies in the ring, with non-zero indices.
   guest.ring->put(support::RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
   signal(guest);
   passes();
@@ -128,16 +129,17 @@ TEST_F(RingTest, A20_AGuestConnectsAnew) {
   guest.got.clear();
   EXPECT_EQ(write(guest, "/w", "1"), "OK");
   EXPECT_EQ(write(other, "/w", "2"), "OK");
-  EXPECT_EQ(take(guest), Texts{}) << "the watch is gone";
+  EXPECT_EQ(take(guest), Texts{}) << "the watch should have been removed";
 }
 
-TEST_F(RingTest, A20_TheConnectionWordIsLookedAtBeforeAnythingIsReadOrWritten) {
+TEST_F(RingTest, A20_ChecksForReconnectBeforeReadingOrWriting) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/w", "t"})), "OK");
   passes();
   drain(guest);
-  // A request of the old stream is still there, and an event is due for it.
+  // The ring still contains a request from before the reconnect, and an event is about to be sent
+  // to it.
   guest.ring->put(support::RingGuest::frame(wire::kWrite, zstrings({"/old"})));
   page(guest).set_connection(1);
   const auto replies = [&] {
@@ -148,18 +150,19 @@ TEST_F(RingTest, A20_TheConnectionWordIsLookedAtBeforeAnythingIsReadOrWritten) {
   passes();
   EXPECT_EQ(page(guest).load(protocol::kRingRspProd), 0U);
   EXPECT_TRUE(replies() == before);
-  EXPECT_EQ(page(guest).connection(), 0U) << "seen when the event was to be written";
+  EXPECT_EQ(page(guest).connection(), 0U)
+      << "the reconnect should be detected before the event is written";
   EXPECT_EQ(read(other, "/old"), "ENOENT");
 }
 
-TEST_F(RingTest, A20_WithoutTheFeatureTheConnectionWordMeansNothing) {
+TEST_F(RingTest, A20_IgnoresReconnectWithoutFeature) {
   Guest& guest = introduce(1, Begin::kFresh, kFeatureError);
   page(guest).set_connection(1);
   EXPECT_EQ(read(guest, "/"), "");
   EXPECT_EQ(page(guest).connection(), 1U);
 }
 
-TEST_F(RingTest, F3_ReintroductionBeginsTheStreamAnewOnTheNewPort) {
+TEST_F(RingTest, F3_ReintroductionResetsRingAndUsesNewPort) {
   Guest& guest = introduce(1);
   guest.ring->put(support::RingGuest::frame(wire::kWrite, std::string(2000, 'x')));
   signal(guest);
@@ -167,15 +170,15 @@ TEST_F(RingTest, F3_ReintroductionBeginsTheStreamAnewOnTheNewPort) {
   xen.at(1).channels[50] = 0;
   server.reset_ring(*guest.connection);
   rings.reintroduce(1, 50);
-  EXPECT_EQ(xen.at(1).channels[guest.port], 0U) << "the old port is free";
+  EXPECT_EQ(xen.at(1).channels[guest.port], 0U) << "the old port should be unbound";
   guest.port = 50;
   guest.ring->forget();
   EXPECT_EQ(page(guest).load(protocol::kRingReqCons), 0U);
-  EXPECT_EQ(read(guest, "/"), "") << "the half request is forgotten";
+  EXPECT_EQ(read(guest, "/"), "") << "the partial request should be discarded";
   EXPECT_EQ(page(guest).features(), 15U);
 }
 
-TEST_F(RingTest, F3_AFailureToBindIsToleratedAndTheSlowScanServesTheRing) {
+TEST_F(RingTest, F3_PeriodicScanServesRingAfterBindFailure) {
   Guest& guest = introduce(1);
   server.reset_ring(*guest.connection);
   rings.reintroduce(1, 4711);
@@ -183,16 +186,16 @@ TEST_F(RingTest, F3_AFailureToBindIsToleratedAndTheSlowScanServesTheRing) {
   passes();
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/"})));
   passes();
-  EXPECT_EQ(take(guest), Texts{}) << "no event can tell of it";
+  EXPECT_EQ(take(guest), Texts{}) << "the request cannot be signalled without a port";
   rings.scan(1);
   passes();
   EXPECT_EQ(take(guest).size(), 1U);
 }
 
-TEST_F(RingTest, A25_ARestartGoesOnWhereTheRingWas) {
+TEST_F(RingTest, A25_RestartResumesAtCurrentIndices) {
   Guest& guest = introduce(1);
   ASSERT_EQ(write(guest, "/a", "1"), "OK");
-  // The daemon dies; the guest asks meanwhile and its signal is lost.
+  // While the daemon is down, the guest sends a request and its signal is lost.
   release(guest);
   guest.ring->put(support::RingGuest::frame(wire::kRead, zstrings({"/a"})));
   signal(guest);
@@ -201,7 +204,7 @@ TEST_F(RingTest, A25_ARestartGoesOnWhereTheRingWas) {
   EXPECT_EQ(take(guest), Texts{"1"});
 }
 
-TEST_F(RingTest, A25_ARequestHalfWrittenWhenTheDaemonDiedIsFoundAgain) {
+TEST_F(RingTest, A25_PartlyWrittenRequestSurvivesRestart) {
   Guest& guest = introduce(1);
   const std::string request = support::RingGuest::frame(wire::kRead, zstrings({"/none"}));
   guest.ring->put(request.substr(0, request.size() - 2));
@@ -220,7 +223,7 @@ TEST_F(RingTest, DetachUnbindsAndUnmaps) {
   release(guest);
   EXPECT_EQ(xen.mapped, 0);
   EXPECT_EQ(xen.bound(), 0U);
-  rings.detach(1);  // harmless
+  rings.detach(1);  // these calls have no effect on a detached ring
   rings.pause(1, true);
   rings.reintroduce(1, 5);
   passes();
@@ -228,7 +231,7 @@ TEST_F(RingTest, DetachUnbindsAndUnmaps) {
   EXPECT_EQ(read(guests.at(1), "/"), "");
 }
 
-TEST_F(RingTest, F7_TheDomainExceptionIsReportedOncePerPass) {
+TEST_F(RingTest, F7_ReportsDomainExceptionOncePerIteration) {
   int calls = 0;
   ASSERT_TRUE(rings.watch_domains([&] { ++calls; }));
   EXPECT_EQ(rings.watch_domains([] {}).error(), EEXIST);
@@ -245,17 +248,17 @@ TEST_F(RingTest, F7_TheDomainExceptionIsReportedOncePerPass) {
   }
 }
 
-// At start, a domain that died after Xen was asked for all of them and before the event was bound
-// was never noticed.
-TEST_F(RingTest, Bug_DomainsAreLookedAtOnceTheirEventIsBound) {
-  xen.raise_domain_exception();  // nobody hears it
+// Regression test: at start-up, the daemon missed a domain that was destroyed after the domains
+// were listed but before VIRQ_DOM_EXC was bound.
+TEST_F(RingTest, Bug_ScansDomainsAfterBindingVirq) {
+  xen.raise_domain_exception();  // lost, because the VIRQ is not bound yet
   int calls = 0;
   ASSERT_TRUE(rings.watch_domains([&] { ++calls; }));
   EXPECT_EQ(calls, 1);
 }
 
-// J22, XSA-233, XSA-425: a request that ends its own ring, or another's.
-TEST_F(RingTest, J22_ARequestMayDetachItsOwnRing) {
+// J22, XSA-233, XSA-425: a request may detach its own ring or that of another domain.
+TEST_F(RingTest, J22_RequestMayDetachItsOwnRing) {
   Guest& guest = introduce(1);
   observer.interrupt([&] { rings.detach(1); });
   guest.ring->put(support::RingGuest::frame(wire::kTransactionStart, zstrings({""})) +
@@ -264,10 +267,10 @@ TEST_F(RingTest, J22_ARequestMayDetachItsOwnRing) {
   passes();
   EXPECT_EQ(server.counters().requests, 1U);
   EXPECT_EQ(rings.ring_count(), 0U);
-  EXPECT_EQ(xen.mapped, 0) << "at once, not when its turn ends";
+  EXPECT_EQ(xen.mapped, 0) << "the page must be unmapped immediately, not at the end of the turn";
 }
 
-TEST_F(RingTest, J22_ARequestMayDetachARingThatWaitsForItsTurn) {
+TEST_F(RingTest, J22_RequestMayDetachRingThatAwaitsItsTurn) {
   Guest& guest = introduce(1);
   Guest& other = introduce(2);
   observer.interrupt([&] { rings.detach(2); });
@@ -280,7 +283,7 @@ TEST_F(RingTest, J22_ARequestMayDetachARingThatWaitsForItsTurn) {
   EXPECT_EQ(take(guest).size(), 1U);
 }
 
-TEST_F(RingTest, J22_ARequestMayReplaceItsOwnRing) {
+TEST_F(RingTest, J22_RequestMayReplaceItsOwnRing) {
   Guest& guest = introduce(1);
   daemon::Connection& later = connect(1);
   observer.interrupt([&] {
@@ -292,12 +295,12 @@ TEST_F(RingTest, J22_ARequestMayReplaceItsOwnRing) {
   signal(guest);
   passes();
   EXPECT_EQ(rings.ring_count(), 1U);
-  EXPECT_EQ(take(guest), Texts{}) << "the answer belongs to the ring that went";
+  EXPECT_EQ(take(guest), Texts{}) << "the reply must not be sent to the new ring";
   server.remove_connection(*guest.connection);
   EXPECT_EQ(read(guest, "/"), "");
 }
 
-TEST_F(RingTest, J22_ARequestMayIntroduceItsOwnDomainAnew) {
+TEST_F(RingTest, J22_RequestMayReintroduceItsOwnDomain) {
   Guest& guest = introduce(1);
   xen.at(1).channels[50] = 0;
   observer.interrupt([&] { rings.reintroduce(1, 50); });
@@ -305,7 +308,7 @@ TEST_F(RingTest, J22_ARequestMayIntroduceItsOwnDomainAnew) {
                   support::RingGuest::frame(wire::kRead, zstrings({"/b"})));
   signal(guest);
   passes();
-  EXPECT_EQ(server.counters().requests, 1U) << "the rest of the old stream is forgotten";
+  EXPECT_EQ(server.counters().requests, 1U) << "requests from before the reset should be discarded";
   guest.port = 50;
   (void)take(guest);
   EXPECT_EQ(read(guest, "/"), "");

@@ -1,5 +1,5 @@
-// Rings over an orderly end, after which a checkpoint has all that is left of them; and what must
-// not begin anew when nothing is left.
+// Tests rings across a clean shutdown, after which their state exists only in the checkpoint. Also
+// tests that transaction ids and credits are not reset when a session is lost.
 #include "daemon/transport/saved_rings.hh"
 
 #include <random>
@@ -14,7 +14,7 @@ using daemon::test::make_area;
 using daemon::test::pattern;
 using support::RingGuest;
 
-// --- a daemon that ends in order, and the next one ---------------------------------
+// --- clean shutdown and restart --------------------------------------------------
 
 class SavedRings : public KeptRingTest {
  protected:
@@ -25,7 +25,7 @@ class SavedRings : public KeptRingTest {
   std::string end(DomId domid, std::uint32_t tx) {
     return call(domid, wire::kTransactionEnd, zstrings({"T"}), tx);
   }
-  // Domain 1 makes a transaction of domain 2 fail: it costs a credit (E13).
+  // Makes domain 1 cause a conflict in a transaction of domain 2, which costs it a credit (E13).
   void cost_a_credit() {
     const auto tx = begin(2);
     (void)read(2, "/hot", tx);
@@ -36,7 +36,7 @@ class SavedRings : public KeptRingTest {
   std::int64_t credits(DomId domid) { return connection(domid)->account->credits(); }
 };
 
-TEST_F(SavedRings, EverythingOfASessionGoesOn) {
+TEST_F(SavedRings, WholeSessionSurvivesCleanShutdown) {
   auto& guest = introduce(1);
   introduce(2);
   const std::string large(1900, 'z');
@@ -61,9 +61,9 @@ TEST_F(SavedRings, EverythingOfASessionGoesOn) {
     ASSERT_EQ(word(guest, protocol::kRingReqCons), word(guest, protocol::kRingReqProd));
     ASSERT_EQ(write(2, "/w" + name, "1"), "OK");
     stop();
-    guest.take(300);  // it does not wait for anybody
+    guest.take(300);  // the guest keeps reading while the daemon is down
     start_anew();
-    ASSERT_EQ(restored, 3U) << "dom0's, too";
+    ASSERT_EQ(restored, 3U) << "expected the rings of dom0 and both guests";
     std::string rest = half.substr(700);
     std::string got;
     for (int i = 0; i < 200 && !got.ends_with('4'); ++i) {
@@ -83,13 +83,14 @@ TEST_F(SavedRings, EverythingOfASessionGoesOn) {
     EXPECT_TRUE(read(1, "/half" + name) == large);
     EXPECT_EQ(end(1, tx), "OK");
     EXPECT_EQ(read(2, "/made" + name), "in it");
-    restart();  // a kill afterwards finds a slot like any other
+    restart();  // a restored slot survives a crash like any other
     EXPECT_NE(begin(1), tx);
   }
 }
 
-// Somebody else served the ring meanwhile, of whom the journal knows nothing (--durability memory).
-TEST_F(SavedRings, WhoseGuestWentOnWithoutThemAreNotUsed) {
+// Simulates another daemon serving the ring in between without writing to the journal (--durability
+// memory).
+TEST_F(SavedRings, DiscardsSavedSessionIfRingHasAdvanced) {
   auto& guest = introduce(1);
   const auto tx = begin(1);
   ASSERT_EQ(write(1, "/a", "1", tx), "OK");
@@ -105,10 +106,11 @@ TEST_F(SavedRings, WhoseGuestWentOnWithoutThemAreNotUsed) {
   EXPECT_EQ(read(1, "/a"), "2");
 }
 
-// --- ids -----------------------------------------------------------------------------
+// --- transaction ids -------------------------------------------------------------
 
-// A thread of the guest's that still had the old id wrote into another's transaction.
-TEST_F(SavedRings, Bug_IdsOfASessionThatIsLostAreNotGivenAgain) {
+// Regression test: a guest thread that still had an old transaction id wrote into another thread's
+// transaction.
+TEST_F(SavedRings, Bug_TransactionIdsOfLostSessionAreNotReused) {
   introduce(1);
   std::set<std::uint32_t> known{begin(1)};
   for (int round = 0; round < 20; ++round) {
@@ -119,22 +121,22 @@ TEST_F(SavedRings, Bug_IdsOfASessionThatIsLostAreNotGivenAgain) {
       EXPECT_EQ(write(1, "/of-the-old-one", "v", old), "ENOENT");
       EXPECT_EQ(end(1, old), "ENOENT");
     }
-    EXPECT_LT(next, 1U << 31) << "negative to somebody";
+    EXPECT_LT(next, 1U << 31) << "some clients would parse the id as negative";
     EXPECT_TRUE(known.insert(next).second);
     EXPECT_EQ(end(1, next), "OK");
     if (round % 3 == 0) known.insert(begin(1));
-    // Killed before anything is answered, too.
+    // Also test a crash before the next request.
     if (round % 4 == 0) restart();
   }
   EXPECT_EQ(read(1, "/of-the-old-one"), "ENOENT");
 }
 
-TEST(FirstUnusedTx, LiesFarFromThoseOfTheRunsBefore) {
+TEST(FirstUnusedTx, IsFarFromIdsOfPreviousRuns) {
   for (std::uint64_t run = 1; run < 3000; ++run) {
     const auto first = daemon::first_unused_tx(run);
     EXPECT_GE(first, 1U << 30);
     EXPECT_LT(first, 1U << 31);
-    // What the last run gave out begins there: it would have to give out so many more.
+    // The distance is the number of ids that the earlier run could allocate without a collision.
     for (std::uint64_t before = run > 10 ? run - 10 : 0; before < run; ++before) {
       const TxId distance = first - daemon::first_unused_tx(before);
       EXPECT_GT(distance, before + 1 == run ? 600'000'000U : 50'000'000U) << before << " " << run;
@@ -142,9 +144,9 @@ TEST(FirstUnusedTx, LiesFarFromThoseOfTheRunsBefore) {
   }
 }
 
-// --- credits -------------------------------------------------------------------------
+// --- credits ---------------------------------------------------------------------
 
-TEST_F(SavedRings, E13_NobodyGainsCreditsByARestart) {
+TEST_F(SavedRings, E13_RestartDoesNotRefillCredits) {
   introduce(1);
   introduce(2);
   ASSERT_EQ(write(2, "/hot", "0"), "OK");
@@ -155,7 +157,7 @@ TEST_F(SavedRings, E13_NobodyGainsCreditsByARestart) {
   restart();
   EXPECT_EQ(credits(1), left);
   restart();
-  EXPECT_EQ(credits(1), left) << "nothing was lost since";
+  EXPECT_EQ(credits(1), left) << "a second restart must not change the credits";
   stop();
   start_anew();
   EXPECT_EQ(credits(1), left);
@@ -166,8 +168,8 @@ TEST_F(SavedRings, E13_NobodyGainsCreditsByARestart) {
     page.store(index, page.load(index) + 8);
   }
   start_anew();
-  EXPECT_EQ(credits(1), left) << "by leaving its session either";
-  // And no debt is for ever.
+  EXPECT_EQ(credits(1), left) << "invalidating the saved session must not refill the credits";
+  // Credits still refill over time.
   clock.now_us += 1'000'000;
   run->server.wake();
   EXPECT_EQ(credits(1), 5);
@@ -175,7 +177,7 @@ TEST_F(SavedRings, E13_NobodyGainsCreditsByARestart) {
   EXPECT_EQ(credits(1), 5);
 }
 
-// --- the bytes -----------------------------------------------------------------------
+// --- serialisation ---------------------------------------------------------------
 
 class SavedRingBytes : public testing::Test {
  protected:
@@ -203,12 +205,12 @@ class SavedRingBytes : public testing::Test {
   }
 };
 
-TEST_F(SavedRingBytes, ComeBackAsTheyWere) {
+TEST_F(SavedRingBytes, RoundTrips) {
   const auto area = make_area();
   area->set_tag(0xABCD'EF01'2345'6789);
   const auto& full = add(*area, 3, 4000, 100'000, 9000);
   const auto& idle = add(*area, 4, 0, 0, 0);
-  (void)daemon::test::open_slot(*area, 5);  // a client of the socket: it ends
+  (void)daemon::test::open_slot(*area, 5);  // socket sessions are not saved
   const auto saved = daemon::save_rings(*area, store::kMaxRingsBytes);
   EXPECT_EQ(saved.left_out, 0U);
 
@@ -235,13 +237,13 @@ TEST_F(SavedRingBytes, ComeBackAsTheyWere) {
     EXPECT_EQ(after->ring_begun(), before->ring_begun());
     EXPECT_EQ(after->credits_back(), before->credits_back());
   }
-  // And the next daemon, should this one be killed at once, takes them for its own.
+  // If the daemon crashes right after the restore, the next daemon must accept the slots.
   const auto adopted = daemon::test::adopt(again->fd());
   EXPECT_TRUE(adopted->damage().empty());
   EXPECT_EQ(adopted->open_count(), 2U);
 }
 
-TEST_F(SavedRingBytes, WhoHasMostOnItsWayIsLeftOutFirst) {
+TEST_F(SavedRingBytes, OmitsLargestRingFirst) {
   const auto area = make_area();
   for (ConnectionId connection = 1; connection <= 6; ++connection) {
     (void)add(*area, connection, 0, connection == 2 ? 500'000 : 100, 0);
@@ -254,7 +256,7 @@ TEST_F(SavedRingBytes, WhoHasMostOnItsWayIsLeftOutFirst) {
   EXPECT_EQ(daemon::test::find_slot(*again, 2), nullptr);
 }
 
-TEST_F(SavedRingBytes, UnreadEventsAreDroppedBeforeAnyRingIsLeftOut) {
+TEST_F(SavedRingBytes, DropsUnreadEventsBeforeOmittingRings) {
   const auto area = make_area();
   auto& slot = daemon::test::open_slot(*area, 1, daemon::SessionKind::kRing);
   const std::string event =
@@ -286,8 +288,9 @@ TEST_F(SavedRingBytes, GuestsCannotDisplaceDom0) {
   EXPECT_NE(daemon::test::find_slot(*again, 7), nullptr);
 }
 
-// Their checksum is the checkpoint's; but whatever they are, no access goes astray.
-TEST_F(SavedRingBytes, NonsenseIsRefusedOrHarmless) {
+// The checkpoint's checksum protects the saved rings, but even arbitrary bytes must not cause an
+// invalid memory access.
+TEST_F(SavedRingBytes, CorruptInputIsRejectedOrHarmless) {
   const auto area = make_area();
   area->set_tag(77);
   (void)add(*area, 3, 50, 60, 40);
@@ -297,18 +300,18 @@ TEST_F(SavedRingBytes, NonsenseIsRefusedOrHarmless) {
     const auto other = make_area();
     const auto count = daemon::restore_rings(bytes, *other);
     EXPECT_EQ(other->open_count(), count.value_or(0));
-    // As strict as with what a killed daemon leaves.
+    // The restored slots must pass the same validation as after a crash.
     EXPECT_TRUE(daemon::test::adopt(other->fd())->damage().empty());
     return count.has_value();
   };
   ASSERT_TRUE(look(good));
   EXPECT_FALSE(look(""));
   for (std::size_t size = 2; size < good.size(); ++size) {
-    // The end of the tag, and of the first ring, are ends, too.
+    // The result is ignored, because a prefix that ends after the tag or the first ring is valid.
     (void)look(std::string_view(good).substr(0, size));
   }
   EXPECT_FALSE(look(good.substr(0, good.size() - 1)));
-  EXPECT_FALSE(look(good + good.substr(1))) << "each connection twice";
+  EXPECT_FALSE(look(good + good.substr(1))) << "duplicate connections must be rejected";
   std::mt19937 random(5);
   for (int i = 0; i < 500; ++i) {
     std::string bad = good;
@@ -317,7 +320,7 @@ TEST_F(SavedRingBytes, NonsenseIsRefusedOrHarmless) {
     }
     (void)look(bad);
   }
-  // More than a slot holds: that ring alone has none.
+  // A ring whose data exceeds the capacity of a slot is skipped, and the restore still succeeds.
   std::string large;
   store::append_varint(large, 77);
   for (int i = 0; i < 10; ++i) store::append_varint(large, 0);

@@ -1,5 +1,5 @@
-// What a slot says while the journal makes records safe later: a daemon that dies then answers each
-// request once.
+// Tests the progress recorded in a session slot while replies wait for the journal. If the daemon
+// crashes at that point, each request must still get exactly one reply.
 #include "daemon/transport/session.hh"
 
 #include <gtest/gtest.h>
@@ -34,7 +34,7 @@ class SessionLater : public Later {
     session.slot().finish_send(count);
     client.outbox.sent(count);
   }
-  // Replies that may leave, and outlive the process.
+  // Returns the number of replies that are ready to send and would survive a crash.
   std::uint64_t published_replies() {
     std::uint64_t count = 0;
     for (std::string_view bytes = session.slot().sendable(); !bytes.empty();) {
@@ -51,10 +51,10 @@ class SessionLater : public Later {
   daemon::Session session{*kept, *kept->add(client.peer(), 1)};
 };
 
-// Found by kept_soak --durability disk: a reply that had waited behind another's event left with
-// the next request's publishing, which waited itself. The request counted as not handled: whoever
-// was killed then was followed by one that answered it again.
-TEST_F(SessionLater, Bug_AReplyThatWaitedBehindAnEventIsNotGivenTwice) {
+// Regression test, found by the soak test with --durability disk. A reply that had been held behind
+// an event from another client was published during the next request, whose own reply was held. The
+// first request was not recorded as handled, so after a crash the next daemon replied to it again.
+TEST_F(SessionLater, Bug_ReplyHeldBehindEventIsNotSentTwice) {
   ask(wire::kWatch, zstrings({"/a", "w"}));
   safe();
   send();
@@ -64,7 +64,7 @@ TEST_F(SessionLater, Bug_AReplyThatWaitedBehindAnEventIsNotGivenTwice) {
   EXPECT_EQ(session.slot().progress().handled, 1U);
   safe();
   begin(writer, wire::kWrite, zstrings({"/a"}) + "2");
-  // In the same pass, before anything was sent.
+  // Send the next request in the same loop iteration, before any output is sent.
   ask(wire::kRead, zstrings({"/a"}));
   EXPECT_EQ(published_replies(), 1U);
   EXPECT_EQ(session.slot().progress().handled, 2U);

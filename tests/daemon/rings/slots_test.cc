@@ -1,4 +1,4 @@
-// Guests cannot take the connection slots that dom0 needs.
+// Tests that guests cannot use up the connection slots that dom0 needs.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/rings/kept_fixture.hh"
@@ -10,7 +10,7 @@ using testing::AllOf;
 using testing::Contains;
 using testing::HasSubstr;
 
-// The area has 8 slots, of which rings may have 6: dom0's and those of 5 guests.
+// The area has 8 slots, of which rings may use 6: one for dom0 and 5 for guests.
 class Slots : public KeptRingTest {
  protected:
   static constexpr DomId kGuests = 5, kExtra = 6;
@@ -30,14 +30,14 @@ class Slots : public KeptRingTest {
   }
 };
 
-TEST_F(Slots, AnIntroduceBeyondTheLimitFailsUntilADomainIsReleased) {
+TEST_F(Slots, IntroduceAboveLimitFailsUntilDomainIsReleased) {
   expect_refused();
   ASSERT_TRUE(run->server.lifecycle().release(1));
   ASSERT_TRUE(run->server.lifecycle().introduce(kExtra, 0, port_of(kExtra)));
   EXPECT_EQ(write(kExtra, "/a", "1"), "OK");
 }
 
-TEST_F(Slots, TheLimitHoldsAcrossRestartsAndEveryGuestKeepsItsSlot) {
+TEST_F(Slots, LimitAndGuestSlotsSurviveRestarts) {
   restart();
   expect_refused();
   stop();
@@ -46,7 +46,7 @@ TEST_F(Slots, TheLimitHoldsAcrossRestartsAndEveryGuestKeepsItsSlot) {
   for (DomId domid = 1; domid <= kGuests; ++domid) EXPECT_EQ(read(domid, "/"), "");
 }
 
-// A restore or a hot swap fills the area directly, and in any order.
+// A restore or a hot swap opens slots directly in the area, in any order.
 TEST(SlotReserve, GuestsAndClientsLeaveSlotsForTheHost) {
   const auto sessions = daemon::Sessions::over(
       daemon::test::make_area({.slots = 32, .output_limit = 1U << 20, .log_limit = 1U << 18}));

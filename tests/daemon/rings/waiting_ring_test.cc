@@ -1,4 +1,5 @@
-// Rings that cannot be attached after a restart keep their sessions and lose no events.
+// Tests waiting rings, which are rings that cannot be attached yet after a restart. They must keep
+// their sessions and lose no events.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/rings/kept_fixture.hh"
@@ -12,7 +13,8 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-// Domain 2 writes. The parameter is the watcher, whose page cannot be mapped for a while.
+// Domain 2 is the writer. The test parameter is the domid of the watcher, whose page temporarily
+// cannot be mapped.
 class WaitingRing : public KeptRingTest, public testing::WithParamInterface<DomId> {
  protected:
   WaitingRing() {
@@ -41,7 +43,7 @@ class WaitingRing : public KeptRingTest, public testing::WithParamInterface<DomI
     advance(1);
     ASSERT_FALSE(connection(watcher)->unattached);
   }
-  /// The events that the watcher has received since the last call.
+  /// Returns the events that the watcher has received since the last call.
   std::vector<std::string> received() {
     EXPECT_EQ(read(watcher, "/a"), "1");
     return std::exchange(events[watcher], {});
@@ -69,7 +71,7 @@ TEST_P(WaitingRing, ReceivesNoEventIfNothingChanged) {
   EXPECT_THAT(received(), IsEmpty());
 }
 
-TEST_P(WaitingRing, KeepsItsEventsAcrossRestartsAndAGracefulStop) {
+TEST_P(WaitingRing, KeepsEventsAcrossCrashesAndCleanShutdown) {
   restart_unattached();
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
   restart();
@@ -82,19 +84,19 @@ TEST_P(WaitingRing, KeepsItsEventsAcrossRestartsAndAGracefulStop) {
   EXPECT_THAT(received(), ElementsAre("/a/1 w", "/a/2 w", "/a/3 w"));
 }
 
-TEST_P(WaitingRing, KeepsItsEventsIfItsSessionWasLost) {
+TEST_P(WaitingRing, KeepsEventsIfSessionWasLost) {
   hide_page();
   die(false);
   start_anew();
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
-  stop();  // saves a session that does not know the page's indices
+  stop();  // saves a session without valid ring indices
   start_anew();
   EXPECT_EQ(write(2, "/a/2", "1"), "OK");
   attach();
   EXPECT_THAT(received(), ElementsAre("/a/1 w", "/a/2 w"));
 }
 
-TEST_P(WaitingRing, ReceivesTheEventsThatAreReplayedAtStartUp) {
+TEST_P(WaitingRing, ReceivesEventsReplayedAtStartUp) {
   guest(2).put(RingGuest::frame(wire::kWrite, zstrings({"/a/1"}) + "1", 0, 1));
   signal(2);
   run->loop.run_once(true);
@@ -104,7 +106,7 @@ TEST_P(WaitingRing, ReceivesTheEventsThatAreReplayedAtStartUp) {
   EXPECT_THAT(received(), ElementsAre("/a/1 w"));
 }
 
-TEST_P(WaitingRing, ANewEventDoesNotMergeIntoOneThatMayHaveBeenDelivered) {
+TEST_P(WaitingRing, NewEventDoesNotMergeIntoPossiblyDeliveredEvent) {
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
   const std::uint32_t index = slot_of(watcher);
   guest(watcher).take();
@@ -112,7 +114,7 @@ TEST_P(WaitingRing, ANewEventDoesNotMergeIntoOneThatMayHaveBeenDelivered) {
   hide_page();
   die();
   {
-    // The daemon died after it copied the event to the page, and before it recorded that.
+    // Simulate a crash after the event was copied to the page but before the slot recorded that.
     const daemon::test::RawArea raw(area_fd());
     auto& control = raw.control(index);
     control.out_sent -= size;
@@ -120,7 +122,7 @@ TEST_P(WaitingRing, ANewEventDoesNotMergeIntoOneThatMayHaveBeenDelivered) {
     control.send_length = size;
   }
   start();
-  // Events from an earlier process merge only with those that the host causes.
+  // Events queued by an earlier process merge only with events that the host causes.
   const store::Change change{.kind = store::ChangeKind::kRemove,
                              .implicit = false,
                              .path = "/a/1",
@@ -131,7 +133,7 @@ TEST_P(WaitingRing, ANewEventDoesNotMergeIntoOneThatMayHaveBeenDelivered) {
   EXPECT_THAT(received(), ElementsAre("/a/1 w"));
 }
 
-TEST_P(WaitingRing, KeepsItsOpenTransaction) {
+TEST_P(WaitingRing, KeepsOpenTransaction) {
   const auto tx = static_cast<std::uint32_t>(
       std::stoul(call(watcher, wire::kTransactionStart, zstrings({""}))));
   EXPECT_EQ(write(watcher, "/b", "in it", tx), "OK");
@@ -143,7 +145,7 @@ TEST_P(WaitingRing, KeepsItsOpenTransaction) {
   EXPECT_EQ(read(2, "/b"), "in it");
 }
 
-TEST_P(WaitingRing, ItsEventsDoNotExpireAndItThrottlesWritersForOnlyASecond) {
+TEST_P(WaitingRing, EventsDoNotExpireAndThrottleWritersForOnlyOneSecond) {
   restart_unattached();
   constexpr std::size_t kWrites = 100;
   for (std::size_t i = 0; i < kWrites; ++i) {
@@ -163,7 +165,7 @@ TEST_P(WaitingRing, ItsEventsDoNotExpireAndItThrottlesWritersForOnlyASecond) {
 class WaitingGuest : public WaitingRing {};
 INSTANTIATE_TEST_SUITE_P(Guest, WaitingGuest, testing::Values(1));
 
-TEST_P(WaitingGuest, ItsMemoryQuotaApplies) {
+TEST_P(WaitingGuest, MemoryQuotaApplies) {
   restart_unattached();
   ASSERT_TRUE(run->server.lifecycle().set_quota(1, config::Quota::kMemory, 1000));
   for (int i = 0; i < 100; ++i) ASSERT_EQ(write(0, "/a/" + std::to_string(i), "1"), "OK");
@@ -171,7 +173,7 @@ TEST_P(WaitingGuest, ItsMemoryQuotaApplies) {
   EXPECT_GT(losses().dropped, 0U);
 }
 
-TEST_P(WaitingGuest, ASecondIntroduceResetsItsSession) {
+TEST_P(WaitingGuest, SecondIntroduceResetsSession) {
   const auto tx =
       static_cast<std::uint32_t>(std::stoul(call(1, wire::kTransactionStart, zstrings({""}))));
   hide_page();
@@ -184,7 +186,7 @@ TEST_P(WaitingGuest, ASecondIntroduceResetsItsSession) {
   EXPECT_EQ(read(1, "/a", tx), "ENOENT");
 }
 
-TEST_P(WaitingGuest, ReleasingItFreesItsSlot) {
+TEST_P(WaitingGuest, ReleaseFreesSlot) {
   restart_unattached();
   EXPECT_EQ(write(2, "/a/1", "1"), "OK");
   ASSERT_TRUE(run->server.lifecycle().release(1));
@@ -192,7 +194,7 @@ TEST_P(WaitingGuest, ReleasingItFreesItsSlot) {
   EXPECT_EQ(run->kept->open_count(), 2U);
 }
 
-TEST_P(WaitingGuest, ASavedSessionStillRevealsAReplacedPage) {
+TEST_P(WaitingGuest, DetectsReplacedPageAfterCleanShutdown) {
   stop();
   hide_page();
   start_anew();
@@ -203,14 +205,14 @@ TEST_P(WaitingGuest, ASavedSessionStillRevealsAReplacedPage) {
   EXPECT_FALSE(run->domains.introduced(1));
 }
 
-TEST_P(WaitingGuest, WithoutASlotItsEventsAreCountedUntilOneIsFree) {
+TEST_P(WaitingGuest, CountsDroppedEventsUntilSlotIsFree) {
   hide_page();
   die(false);
   auto area = daemon::test::make_area(kArea);
   while (area->open_count() + 1 < area->slot_count()) {
     (void)daemon::test::open_slot(*area, 1000 + area->open_count());
   }
-  // dom0's ring takes the last slot. The others are freed later in the start-up, because they
+  // dom0's ring takes the last slot. The other slots are freed later during start-up, because they
   // belong to no client.
   open(std::move(area));
   EXPECT_EQ(write(0, "/a/1", "1"), "OK");
