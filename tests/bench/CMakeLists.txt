@@ -44,28 +44,28 @@ foreach(source ${VXS_MICRO_BENCHMARKS})
   endforeach()
 endforeach()
 
-# Ten times the project's limits, and of time without a processor: what this catches is a mistake, not
-# noise, nor what other tests do at the same time.
-# A sanitizer's build measures the sanitizer.
+# These tests relax the thresholds by a factor of ten and exclude time spent waiting for a CPU, so
+# that they detect bugs rather than noise or load from other tests. They are skipped in sanitizer
+# builds, where the instrumentation dominates the timings.
 if(VXS_SANITIZE STREQUAL "")
   add_dependencies(loadgen fakexen)
-  add_test(NAME bench_quick COMMAND loadgen --quick --bars --bar-factor 10)
-  add_test(NAME bench_bars_notice_the_c_daemon
+  add_test(NAME bench_quick COMMAND loadgen --quick --default-thresholds --threshold-factor 10)
+  add_test(NAME bench_thresholds_reject_c_xenstored
     COMMAND loadgen --quick --servers c,vxs --workloads write-1,siblings-8,watches-0,watches-10000
-            --bars --vxenstored ${CMAKE_CURRENT_SOURCE_DIR}/stock_in_its_place)
+            --default-thresholds --vxenstored ${CMAKE_CURRENT_SOURCE_DIR}/stock_as_vxenstored)
   add_test(NAME bench_rings_quick
-    COMMAND loadgen --quick --servers c,vxs --workloads ring- --bar cpu-ratio=1 --bar-factor 10)
+    COMMAND loadgen --quick --servers c,vxs --workloads ring- --threshold cpu-ratio=1 --threshold-factor 10)
   add_test(NAME bench_scale_quick
     COMMAND loadgen --quick --servers vxs --alive all
-            --workloads scale-start-10,scale-start-300,scale-write-10,scale-write-300 --bar scale-growth=1.2 --bar-factor 10)
+            --workloads scale-start-10,scale-start-300,scale-write-10,scale-write-300 --threshold scale-growth=1.2 --threshold-factor 10)
   add_dependencies(restart vxenstored vxenstored-supervise fakexen)
   add_test(NAME bench_restart_quick COMMAND restart --runs 3 --tail 20000 --limit-ms 1000)
   add_dependencies(loadgen vxenstored-supervise)
   add_dependencies(update vxenstored vxenstored-supervise fakexen)
   add_test(NAME bench_update_quick COMMAND update --runs 3 --limit-ms 500)
-  set_tests_properties(bench_quick bench_bars_notice_the_c_daemon bench_rings_quick bench_scale_quick
+  set_tests_properties(bench_quick bench_thresholds_reject_c_xenstored bench_rings_quick bench_scale_quick
     bench_restart_quick bench_update_quick PROPERTIES
     TIMEOUT 900 LABELS bench ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
-  set_tests_properties(bench_bars_notice_the_c_daemon PROPERTIES
+  set_tests_properties(bench_thresholds_reject_c_xenstored PROPERTIES
     PASS_REGULAR_EXPRESSION "EXCEEDED eagain of siblings-8.*EXCEEDED watch-growth")
 endif()

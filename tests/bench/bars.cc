@@ -76,14 +76,14 @@ void parse_bar(const std::string& text, Bars& bars) {
   const std::string name = text.substr(0, equals);
   if (equals == std::string::npos || !is_bar(name)) {
     throw BenchError(
-        "'" + text +
-        "' is no bar: cpu-ratio, eagain, watch-growth and scale-growth are, as NAME=LIMIT");
+        "invalid threshold '" + text +
+        "': expected NAME=LIMIT, where NAME is cpu-ratio, eagain, watch-growth or scale-growth");
   }
   double limit = 0;
   const char* end = text.data() + text.size();
   const auto parsed = std::from_chars(text.data() + equals + 1, end, limit);
   if (parsed.ec != std::errc{} || parsed.ptr != end || limit < 0) {
-    throw BenchError("'" + text + "' has no limit that is a number");
+    throw BenchError("invalid threshold '" + text + "': the limit must be a non-negative number");
   }
   bars[name] = limit;
 }
@@ -99,7 +99,7 @@ std::vector<BarCheck> check_bars(const std::vector<WorkloadResult>& results, con
     if (name == kScaleGrowth) check_scale(results, limit, checks);
     if (name == "watch-growth") check_watches(results, limit, checks);
     if (checks.size() == before) {
-      throw BenchError("the bar " + name + " has nothing to look at in this run");
+      throw BenchError("cannot check threshold " + name + ": this run has no matching results");
     }
   }
   return checks;

@@ -1,5 +1,5 @@
 #pragma once
-// The limits a run may be held to.
+// Performance thresholds that loadgen can check its results against.
 
 #include <map>
 #include <string>
@@ -9,18 +9,20 @@
 
 namespace vxs::bench {
 
-// cpu-ratio     vxenstored's main-thread CPU per operation over the C daemon's,
-//               for each READ, WRITE and transaction workload (1.0)
-// eagain        EAGAIN answers to transactions that only touch siblings (0)
-// watch-growth  vxenstored's CPU per WRITE beside 10,000 watches over that
-//               beside none (1.1)
-// scale-growth  vxenstored's CPU per VM start, and per READ and WRITE of one
-//               guest, beside 1,000 guests over that beside 10 (1.2)
+// Maps the name of a threshold to its upper limit. The names, with the project's limits in
+// parentheses, are:
+// - cpu-ratio (1.0): main-thread CPU time per operation of vxenstored divided by that of C
+//   xenstored, for each READ, WRITE and transaction workload.
+// - eagain (0): number of EAGAIN replies to transactions that only modify sibling nodes.
+// - watch-growth (1.1): CPU time per WRITE with 10,000 watches divided by that with no watches.
+// - scale-growth (1.2): CPU time per VM start, guest READ and guest WRITE with 1,000 guests (or
+//   300, if 1,000 were not measured) divided by that with 10 guests.
 using Bars = std::map<std::string, double>;
-// Those beside the C daemon on sockets: all but scale-growth.
+// Returns the thresholds for the socket workloads, that is, all except scale-growth.
 [[nodiscard]] Bars default_bars();
 
-// Reads NAME=LIMIT into `bars`; throws BenchError for an unknown name or a bad number.
+// Parses NAME=LIMIT and adds it to `thresholds`. Throws BenchError if the name is unknown or the
+// limit is not a non-negative number.
 void parse_bar(const std::string& text, Bars& bars);
 
 struct BarCheck {
@@ -30,9 +32,9 @@ struct BarCheck {
   [[nodiscard]] bool held() const { return value <= limit; }
 };
 
-// Every bar on every result it is about, its limit multiplied by `factor`.
-// Throws BenchError when a bar has nothing to look at: a check that cannot
-// fail must not look like one that held.
+// Checks each threshold, multiplied by `factor`, against all results that it applies to. Throws
+// BenchError if a threshold applies to no result, so that a skipped check is not mistaken for a
+// pass.
 [[nodiscard]] std::vector<BarCheck> check_bars(const std::vector<WorkloadResult>& results,
                                                const Bars& bars, double factor);
 

@@ -1,4 +1,4 @@
-// The parts of the benchmark that can be wrong without anybody noticing.
+// Tests the parts of the benchmarks where a bug would silently produce misleading results.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -28,7 +28,7 @@ WorkloadResult result(const std::string& name, std::vector<Measurement> c,
       name, name, {{ServerKind::kStockC, std::move(c)}, {ServerKind::kVxenstored, std::move(vxs)}}};
 }
 
-TEST(Bench, AVmStartIs123RequestsIn6Transactions) {
+TEST(Bench, VmStartHas123RequestsIn6Transactions) {
   std::size_t requests = 0;
   const auto blocks = vm_start_blocks(7);
   for (const Block& block : blocks) {
@@ -39,7 +39,7 @@ TEST(Bench, AVmStartIs123RequestsIn6Transactions) {
   EXPECT_EQ(requests, kVmStartRequests);
 }
 
-TEST(Bench, ADomainOfTheSampleTreeHas60Nodes) {
+TEST(Bench, SampleDomainHas60Nodes) {
   const std::string domain = "/local/domain/5";
   std::set<std::string> nodes;
   for (std::string path : domain_leaves(5)) {
@@ -49,20 +49,20 @@ TEST(Bench, ADomainOfTheSampleTreeHas60Nodes) {
   EXPECT_EQ(nodes.size(), kNodesPerDomain);
 }
 
-TEST(Bench, RatiosAreTakenPairByPairBeforeTheMedian) {
-  // Medians alone would give 20 / 20.
+TEST(Bench, ComputesMedianOfPairwiseRatios) {
+  // The ratio of the medians would be 20 / 20 = 1.
   const auto r = result("write-1", {with_cpu(10), with_cpu(20), with_cpu(40)},
                         {with_cpu(20), with_cpu(10), with_cpu(80)});
   EXPECT_DOUBLE_EQ(*ratio_to_c(r, ServerKind::kVxenstored, &Measurement::main_cpu_us), 2.0);
   EXPECT_FALSE(ratio_to_c(r, ServerKind::kEcho, &Measurement::main_cpu_us).has_value());
 }
 
-TEST(Bench, AMedianOfFieldsIsOneRunsFigureOrTheMeanOfTwo) {
+TEST(Bench, MedianHandlesOddAndEvenRunCounts) {
   EXPECT_DOUBLE_EQ(median_of({with_cpu(3), with_cpu(1), with_cpu(9)}).main_cpu_us, 3.0);
   EXPECT_DOUBLE_EQ(median_of({with_cpu(3), with_cpu(1)}).main_cpu_us, 2.0);
 }
 
-TEST(Bench, BarsHoldAtTheirLimitAndNotBeyond) {
+TEST(Bench, ThresholdLimitsAreInclusive) {
   const std::vector<WorkloadResult> results{
       result("read-1", {with_cpu(10)}, {with_cpu(10)}),
       result("write-1", {with_cpu(10)}, {with_cpu(10.1)}),
@@ -83,7 +83,7 @@ TEST(Bench, BarsHoldAtTheirLimitAndNotBeyond) {
                                             testing::Pair("watch-growth of watches-10000", true)));
 }
 
-TEST(Bench, GrowthBesideAThousandGuestsIsHeldToItsBar) {
+TEST(Bench, ChecksScaleGrowthWith1000Guests) {
   const std::vector<WorkloadResult> results{
       result("scale-start-10", {with_cpu(500)}, {with_cpu(100)}),
       result("scale-start-1000", {with_cpu(500)}, {with_cpu(121)}),
@@ -99,14 +99,14 @@ TEST(Bench, GrowthBesideAThousandGuestsIsHeldToItsBar) {
                                             testing::Pair("scale-growth of scale-read", true)));
 }
 
-TEST(Bench, ABarWithNothingToLookAtIsAnError) {
+TEST(Bench, RejectsThresholdWithoutMatchingResults) {
   EXPECT_THROW((void)check_bars({}, default_bars(), 1.0), BenchError);
   const std::vector<WorkloadResult> without_c{
       {"read-1", "", {{ServerKind::kVxenstored, {with_cpu(1)}}}}};
   EXPECT_THROW((void)check_bars(without_c, {{"cpu-ratio", 1.0}}, 1.0), BenchError);
 }
 
-TEST(Bench, BarsAreReadAsNameAndLimit) {
+TEST(Bench, ParsesThresholdNameAndLimit) {
   Bars bars;
   parse_bar("cpu-ratio=0.5", bars);
   EXPECT_EQ(bars, (Bars{{"cpu-ratio", 0.5}}));

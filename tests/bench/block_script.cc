@@ -16,7 +16,7 @@ std::uint32_t transaction_id(const Reply& reply) {
   std::uint32_t id = 0;
   const auto parsed = std::from_chars(reply.body.data(), reply.body.data() + reply.body.size(), id);
   if (reply.type != MessageType::kTransactionStart || parsed.ec != std::errc{} || id == 0) {
-    throw BenchError("TRANSACTION_START was answered without a transaction id");
+    throw BenchError("the reply to TRANSACTION_START has no transaction ID");
   }
   return id;
 }
@@ -80,7 +80,7 @@ Step BlockScript::on_reply(const Reply& reply) {
         enter_block();
         return Step::kRetry;
       }
-      if (reply.type == MessageType::kError) throw BenchError("a commit was refused");
+      if (reply.type == MessageType::kError) throw BenchError("TRANSACTION_END failed");
       return finish_block();
   }
   return Step::kContinue;

@@ -1,5 +1,5 @@
 #pragma once
-// A script made of blocks of requests, each block in a transaction or outside.
+// A Script that sends blocks of requests, each of which may be wrapped in a transaction.
 
 #include <cstddef>
 #include <cstdint>
@@ -15,27 +15,27 @@ struct BlockRequest {
   std::string body;
 };
 
-// With `transactional`, the block is wrapped in TRANSACTION_START and
-// TRANSACTION_END and begun again when the latter answers EAGAIN. ENOENT and
-// EEXIST are ordinary answers ("does it exist?", removal of what may be absent).
+// A sequence of requests. If `transactional` is set, the block is wrapped in TRANSACTION_START and
+// TRANSACTION_END, and is retried if the commit fails with EAGAIN. ENOENT and EEXIST are not
+// treated as failures, because toolstacks probe for and remove nodes that may not exist.
 struct Block {
   bool transactional = false;
   std::vector<BlockRequest> requests;
 
-  // Requests on the wire when nothing has to be tried again.
+  // Returns the number of requests sent, assuming no retries.
   [[nodiscard]] std::size_t request_count() const {
     return requests.size() + (transactional ? 2 : 0);
   }
 };
 
-// Plays a list of blocks as one operation, then asks refill() for another list.
+// Executes a list of blocks as one operation, then calls next_blocks() for the next list.
 class BlockScript : public Script {
  public:
   bool next_request(std::string& out) final;
   Step on_reply(const Reply& reply) final;
 
  protected:
-  // The blocks of the next operation; empty at the end.
+  // Returns the blocks of the next operation, or an empty list if the script is finished.
   virtual std::vector<Block> refill() = 0;
 
  private:

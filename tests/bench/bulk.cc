@@ -9,7 +9,7 @@
 namespace vxs::bench {
 
 namespace {
-// A daemon that answers nothing for so long is counted as hung.
+// A daemon that sends no reply for this long is considered hung.
 constexpr int kSilenceMs = 60'000;
 constexpr char kNul = 0;
 }  // namespace
@@ -18,8 +18,7 @@ void require_harmless(const Reply& reply) {
   if (reply.type != MessageType::kError || reply.is_error("ENOENT") || reply.is_error("EEXIST")) {
     return;
   }
-  throw BenchError("the daemon refused a request with " +
-                   std::string(reply.body.substr(0, reply.body.find(kNul))));
+  throw BenchError("request failed: " + std::string(reply.body.substr(0, reply.body.find(kNul))));
 }
 
 std::uint64_t run_pipelined(Connection& connection, const std::function<bool(std::string&)>& next,
@@ -29,7 +28,7 @@ std::uint64_t run_pipelined(Connection& connection, const std::function<bool(std
   std::uint64_t answered = 0;
   bool more = true;
   while (more || answered < issued) {
-    // Refilled by halves, so that requests travel in batches.
+    // Refill only when the window is half empty, so that requests are sent in batches.
     if (more && issued - answered <= window / 2) {
       while (more && issued - answered < window) {
         more = next(connection.output());
@@ -41,7 +40,7 @@ std::uint64_t run_pipelined(Connection& connection, const std::function<bool(std
     pollfd poller{connection.descriptor(), POLLIN, 0};
     if (connection.output_pending()) poller.events |= POLLOUT;
     const int ready = ::poll(&poller, 1, kSilenceMs);
-    if (ready == 0) throw BenchError("the daemon did not answer for a minute");
+    if (ready == 0) throw BenchError("timed out after 60 s waiting for a reply");
     if (ready < 0 && errno != EINTR) throw BenchError("poll failed");
     if ((poller.revents & (POLLIN | POLLHUP | POLLERR)) == 0) continue;
     connection.fill();

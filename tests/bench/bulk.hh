@@ -1,6 +1,5 @@
 #pragma once
-// Pipelined requests on one connection, for building a state quickly before
-// anything is measured.
+// Pipelines requests on one connection, to populate the store quickly before a measurement.
 
 #include <cstdint>
 #include <functional>
@@ -10,16 +9,15 @@
 
 namespace vxs::bench {
 
-// Calls `next` for one request at a time (it appends it to the buffer it is
-// given and returns true, or returns false at the end) with at most `window`
-// unanswered, and waits for every reply. `on_reply` sees each reply, events
-// excepted; by default an ERROR other than ENOENT and EEXIST throws BenchError.
-// Returns the number of requests.
+// Sends the requests produced by `next`, with at most `window` outstanding, and waits for all
+// replies. `next` either appends one request to its argument and returns true, or returns false
+// when there are no more. `on_reply` is called for each reply, but not for watch events; it
+// defaults to check_reply(). Returns the number of requests sent.
 std::uint64_t run_pipelined(Connection& connection, const std::function<bool(std::string&)>& next,
                             const std::function<void(const Reply&)>& on_reply = {},
                             std::uint64_t window = 128);
 
-// Throws BenchError unless `reply` is a success, or an ENOENT or EEXIST.
+// Throws BenchError if `reply` is an error other than ENOENT or EEXIST.
 void require_harmless(const Reply& reply);
 
 }  // namespace vxs::bench

@@ -16,7 +16,7 @@ namespace {
 constexpr unsigned kParts = 3;
 constexpr unsigned kWatchers = 10;
 
-// The nodes every simple script expects to exist.
+// Creates the nodes that the scripts in simple_scripts.hh expect to exist.
 void make_nodes(Server& server, unsigned clients) {
   std::vector<std::string> paths;
   for (unsigned i = 0; i < clients; ++i) {
@@ -54,8 +54,8 @@ class ClosedLoopSession final : public Session {
   }
 
  private:
-  // Spread evenly over ten connections that stay open, each watch on a path of
-  // its own that nobody writes.
+  // Registers the watches, spread evenly over ten connections that stay open. Each watch is on a
+  // different path, and none of these paths is ever written.
   void watch(Server& server) {
     if (what_.watches == 0) return;
     for (unsigned w = 0; w < kWatchers; ++w) {

@@ -1,5 +1,6 @@
 #pragma once
-// Sessions of N closed-loop clients running for a given time.
+// Sessions that run closed-loop socket clients for a fixed time. A closed-loop client sends its
+// next request as soon as it receives the previous reply.
 
 #include <functional>
 #include <memory>
@@ -14,7 +15,7 @@ using ScriptFactory = std::function<std::unique_ptr<Script>(unsigned index)>;
 struct ClosedLoop {
   ScriptFactory script;
   unsigned clients = 1;
-  unsigned watches = 0;  // registered by ten other connections, matching nothing
+  unsigned watches = 0;  // Number of watches that never match, spread over ten extra connections.
 };
 
 [[nodiscard]] std::unique_ptr<Session> make_closed_loop(const ClosedLoop& what);

@@ -29,12 +29,12 @@ Connection::Connection(const std::string& socket_path) : input_(kInputSize, '\0'
   }
   std::memcpy(address.sun_path, socket_path.c_str(), socket_path.size() + 1);
   fd_ = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd_ < 0) throw BenchError(errno_text("socket"));
-  // Connected while blocking: a stock daemon's backlog is 1, and EAGAIN would
-  // have to be polled for.
+  if (fd_ < 0) throw BenchError(errno_text("cannot create a socket"));
+  // Connect in blocking mode. The stock daemons have a listen backlog of 1, so a non-blocking
+  // connect() could fail with EAGAIN and would have to be retried.
   if (::connect(fd_, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0 ||
       ::fcntl(fd_, F_SETFL, O_NONBLOCK) != 0) {
-    const std::string text = errno_text("connect to " + socket_path);
+    const std::string text = errno_text("cannot connect to " + socket_path);
     ::close(fd_);
     throw BenchError(text);
   }
@@ -58,7 +58,7 @@ void Connection::flush() {
     if (n < 0) {
       if (errno == EINTR) continue;
       if (errno == EAGAIN || errno == EWOULDBLOCK) return;
-      throw BenchError(errno_text("send to the daemon"));
+      throw BenchError(errno_text("cannot send to the daemon"));
     }
     sent_ += static_cast<std::size_t>(n);
   }
@@ -78,10 +78,10 @@ void Connection::fill() {
       filled_ += static_cast<std::size_t>(n);
       return;
     }
-    if (n == 0) throw BenchError("the daemon closed a connection");
+    if (n == 0) throw BenchError("the daemon closed the connection");
     if (errno == EINTR) continue;
     if (errno == EAGAIN || errno == EWOULDBLOCK) return;
-    throw BenchError(errno_text("receive from the daemon"));
+    throw BenchError(errno_text("cannot receive from the daemon"));
   }
 }
 
@@ -89,7 +89,7 @@ std::optional<Reply> Connection::next() {
   if (filled_ - taken_ < kHeaderSize) return std::nullopt;
   Header header;
   std::memcpy(&header, input_.data() + taken_, kHeaderSize);
-  if (header.length > kMaxPayload) throw BenchError("the daemon sent an over-long message");
+  if (header.length > kMaxPayload) throw BenchError("the daemon sent an oversized message");
   if (filled_ - taken_ < kHeaderSize + header.length) return std::nullopt;
   const Reply reply{static_cast<MessageType>(header.type), header.transaction,
                     std::string_view(input_).substr(taken_ + kHeaderSize, header.length)};

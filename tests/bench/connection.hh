@@ -1,6 +1,6 @@
 #pragma once
-// One client connection over a unix socket: non-blocking, with an output and an
-// input buffer. Owns its descriptor. Not for use by two threads.
+// A non-blocking, buffered client connection over a Unix socket. Owns its file descriptor. Not
+// thread-safe.
 
 #include <cstddef>
 #include <optional>
@@ -12,7 +12,7 @@ namespace vxs::bench {
 
 class Connection {
  public:
-  // Connects; throws BenchError when nobody listens at `socket_path`.
+  // Connects to `socket_path`. Throws BenchError on failure.
   explicit Connection(const std::string& socket_path);
   ~Connection();
   Connection(Connection&& other) noexcept;
@@ -22,17 +22,18 @@ class Connection {
 
   [[nodiscard]] int descriptor() const { return fd_; }
 
-  // The output buffer: append requests to it, then call flush().
+  // Returns the output buffer. Append requests to it, then call flush().
   [[nodiscard]] std::string& output() { return output_; }
   [[nodiscard]] bool output_pending() const { return sent_ < output_.size(); }
 
-  // Sends what the socket takes now. Throws BenchError when the peer is gone.
+  // Sends as much output as possible without blocking. Throws BenchError if the peer has
+  // disconnected.
   void flush();
 
-  // Reads what is there (one recv). Throws BenchError at the end of the stream.
+  // Reads the available input with a single recv(). Throws BenchError at end of file.
   void fill();
 
-  // Takes the next whole message out of the input buffer, if there is one.
+  // Removes and returns the next complete message in the input buffer, if there is one.
   [[nodiscard]] std::optional<Reply> next();
 
  private:

@@ -16,7 +16,7 @@ std::uint64_t process_clock_ns(pid_t pid) {
   clockid_t clock{};
   timespec now{};
   if (::clock_getcpuclockid(pid, &clock) != 0 || ::clock_gettime(clock, &now) != 0) {
-    throw BenchError("the daemon (pid " + std::to_string(pid) + ") is gone");
+    throw BenchError("the daemon (pid " + std::to_string(pid) + ") has exited");
   }
   return static_cast<std::uint64_t>(now.tv_sec) * 1'000'000'000U +
          static_cast<std::uint64_t>(now.tv_nsec);
@@ -30,7 +30,7 @@ Scheduled scheduled(const std::string& thread) {
   std::ifstream file("/proc/" + thread + "/schedstat");
   Scheduled times;
   if (!(file >> times.ran_ns >> times.waited_ns)) {
-    throw BenchError("cannot read the schedstat of " + thread + ": is the daemon gone?");
+    throw BenchError("cannot read /proc/" + thread + "/schedstat: the daemon may have exited");
   }
   return times;
 }
@@ -78,7 +78,7 @@ std::uint64_t read_rss_bytes(pid_t pid) {
     file >> kib;
     return kib * 1024;
   }
-  throw BenchError("cannot read the resident size of pid " + std::to_string(pid));
+  throw BenchError("cannot read the RSS of pid " + std::to_string(pid));
 }
 
 }  // namespace vxs::bench

@@ -1,5 +1,5 @@
 #pragma once
-// CPU time of a process, split as the bars want it: main thread and all threads.
+// Reads the CPU time, scheduling delay and memory usage of a process.
 
 #include <sys/types.h>
 
@@ -8,26 +8,26 @@
 namespace vxs::bench {
 
 struct CpuTimes {
-  std::uint64_t main_ns = 0;  // /proc/PID/task/PID/schedstat, first field
-  std::uint64_t all_ns = 0;   // every thread, those that have exited included
+  std::uint64_t main_ns = 0;  // Main thread only (first field of /proc/PID/task/PID/schedstat).
+  std::uint64_t all_ns = 0;   // All threads, including those that have exited.
 };
 
-// Throws BenchError when the process is gone. all_ns is the process CPU clock,
-// which is nanosecond exact and keeps the time of exited threads;
-// /proc/PID/stat has the same figure rounded to 10 ms ticks.
+// Throws BenchError if the process has exited. `all_ns` comes from the process CPU clock, which has
+// nanosecond resolution; /proc/PID/stat reports the same value in 10 ms ticks.
 [[nodiscard]] CpuTimes read_cpu_times(pid_t pid);
 
-// How long the process's main thread was ready to run and had no processor, in its life; `self`:
-// the calling thread. A busy machine does that, and no daemon can help it.
+// These return the total time that the main thread of `pid`, or the calling thread, has spent
+// runnable but waiting for a CPU. This delay is caused by other load on the machine, so benchmarks
+// subtract it from latencies.
 [[nodiscard]] double waited_for_processor_ms(pid_t pid);
 [[nodiscard]] double self_waited_for_processor_ms();
 
-// Waits until the process has used less than 2 % of a core for `settle_ms`, so
-// that work it put off (history, checkpoints) is part of the figures; false if
-// it is still busy after `limit_ms`.
+// Waits until the process has used less than 2% of a CPU for `settle_ms`, so that deferred work
+// (history, checkpoints) is included in the measurement. Returns false if the process is still busy
+// after `timeout_ms`.
 bool wait_until_quiet(pid_t pid, int settle_ms, int limit_ms);
 
-// VmRSS in bytes; throws BenchError when the process is gone.
+// Returns VmRSS in bytes. Throws BenchError if the process has exited.
 [[nodiscard]] std::uint64_t read_rss_bytes(pid_t pid);
 
 }  // namespace vxs::bench

@@ -33,7 +33,7 @@ std::string_view body_for(std::uint32_t type) {
   }
 }
 
-// Answers every whole message in `input` and removes it.
+// Consumes all complete requests in `input` and appends their replies to `output`.
 void answer(std::string& input, std::string& output) {
   std::size_t at = 0;
   while (input.size() - at >= kHeaderSize) {

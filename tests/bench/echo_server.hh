@@ -1,13 +1,14 @@
 #pragma once
-// The floor of one request per round trip: an epoll server that answers each
-// message by its type alone, with replies of the sizes a store would send.
+// A minimal epoll server that gives a lower bound for the cost of a round trip. It chooses each
+// reply from the request type alone, with the size that a real store would send.
 
 #include <string>
 
 namespace vxs::bench {
 
-// Serves `socket_path` for ever in this process; returns an exit code only when
-// it cannot. TRANSACTION_START gives 1, READ eight bytes, anything else OK.
+// Serves `socket_path` in the calling process. Returns an exit code only if setup fails. The reply
+// is transaction ID 1 for TRANSACTION_START, eight bytes for READ, an empty list for DIRECTORY and
+// OK for all other requests.
 int run_echo_server(const std::string& socket_path);
 
 }  // namespace vxs::bench

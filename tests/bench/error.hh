@@ -1,6 +1,6 @@
 #pragma once
-// What stops a benchmark: a daemon that does not start, dies, or answers what
-// the workload cannot go on from. Thrown; main() prints it and exits with 2.
+// The exception for fatal benchmark errors, such as a daemon that fails to start, crashes or sends
+// an unexpected reply. main() prints the message and exits with status 2.
 
 #include <stdexcept>
 

@@ -1,5 +1,6 @@
 #pragma once
-// The load: one thread, one epoll instance, a closed loop per connection.
+// The socket load generator. It uses one thread and one epoll instance to run a closed loop on each
+// connection.
 
 #include <chrono>
 #include <cstdint>
@@ -12,30 +13,32 @@
 
 namespace vxs::bench {
 
-// A busy machine can take all of a short run's time away. What the daemon does besides requests
-// would then count as the cost of one or two operations.
+// Minimum number of operations per run. On a busy machine, a short run may get almost no CPU time,
+// and the daemon's background work would then be attributed to just one or two operations.
 inline constexpr std::uint64_t kFewestOperations = 100;
 
 struct LoadResult {
   std::uint64_t operations = 0;
   std::uint64_t requests = 0;
-  std::uint64_t retries = 0;  // operations begun again after EAGAIN
+  std::uint64_t retries = 0;  // Number of retries after EAGAIN.
   double seconds = 0;
-  std::vector<std::uint64_t> latencies_ns;  // one per operation, retries included
+  // One entry per operation, including the time for retries.
+  std::vector<std::uint64_t> latencies_ns;
 };
 
 class Generator {
  public:
-  // Opens one connection per script. Throws BenchError when that fails.
+  // Opens one connection per script. Throws BenchError on failure.
   Generator(const std::string& socket_path, std::vector<std::unique_ptr<Script>> scripts);
   ~Generator();
   Generator(const Generator&) = delete;
   Generator& operator=(const Generator&) = delete;
 
-  // Runs every script until `duration` has passed and kFewestOperations are done, or all are at
-  // their end. No operation begins after that moment and all that began are finished, so the CPU
-  // time used belongs to exactly the operations counted. When operations are still unfinished
-  // `grace` later, throws BenchError. May be called again (first for the warm-up).
+  // Runs the scripts until `duration` has elapsed and at least kMinOperations have completed, or
+  // until all scripts are finished. Operations in progress at that point are completed and no new
+  // ones are started, so the CPU time used corresponds exactly to the operations counted. Throws
+  // BenchError if operations are still pending after `duration` + `grace`. May be called
+  // repeatedly, for example for a warm-up and then a measurement.
   LoadResult run(std::chrono::nanoseconds duration,
                  std::chrono::nanoseconds grace = std::chrono::seconds(60));
 
@@ -48,7 +51,7 @@ class Generator {
     bool wants_output = false;
   };
 
-  // Sends the client's next request; false if none was due.
+  // Sends the client's next request. Returns false if there is nothing to send.
   bool advance(Client& client, LoadResult& result, std::chrono::steady_clock::time_point now,
                bool may_begin);
   void serve(Client& client, LoadResult& result, std::chrono::steady_clock::time_point stop);

@@ -13,7 +13,8 @@ namespace {
 
 std::string home_of(std::uint32_t domid) { return "/local/domain/" + std::to_string(domid); }
 
-// The nodes below inherit it.
+// Creates each domain path and makes it readable by its guest. Nodes that are created under it
+// later inherit these permissions.
 void make_homes(Connection& toolstack, std::uint32_t domains) {
   std::uint32_t domid = 0;
   bool made = true;
@@ -35,7 +36,7 @@ void set_watches(RingConnection& guest) {
     const std::string number = std::to_string(i);
     append_request(guest.output(), MessageType::kWatch, 0,
                    {path_body("data/" + number), path_body("token-" + number)});
-    if (guest.exchange().type != MessageType::kWatch) throw BenchError("a guest may not watch");
+    if (guest.exchange().type != MessageType::kWatch) throw BenchError("guest WATCH failed");
   }
   guest.drop_events();
 }
@@ -48,7 +49,7 @@ std::vector<RingConnection> make_guests(fakexen::Machine& machine, Connection& t
   for (std::uint32_t domid = 1; domid <= domains; ++domid) {
     fakexen::Uuid handle{};
     std::memcpy(handle.data(), &domid, sizeof domid);
-    if (!machine.create_domain(domid, handle)) throw BenchError("a domain cannot be made");
+    if (!machine.create_domain(domid, handle)) throw BenchError("cannot create a domain");
     guests.emplace_back(machine, domid);
   }
   make_homes(toolstack, domains);

@@ -1,5 +1,5 @@
 #pragma once
-// A host's store as it is with many guests: their nodes, rings and watches.
+// Populates a daemon with the nodes, rings and watches of a host that runs many guests.
 
 #include <cstdint>
 #include <vector>
@@ -11,8 +11,8 @@ namespace vxs::bench {
 
 inline constexpr unsigned kWatchesPerGuest = 10;
 
-// Makes the domids 1..`domains` on the machine, 60 nodes each (sample_tree.hh) that the guest may
-// read, introduces them, and lets each set ten watches. Throws BenchError.
+// Creates domains 1..`domains` on `machine` and introduces them. Each guest gets 60 nodes that it
+// can read (see sample_tree.hh) and registers ten watches. Throws BenchError on failure.
 [[nodiscard]] std::vector<RingConnection> make_guests(fakexen::Machine& machine,
                                                       Connection& toolstack, std::uint32_t domains);
 

@@ -1,8 +1,11 @@
-// Counts what a READ, a WRITE and a transaction cost the daemon's main thread: instructions and
-// system calls, as callgrind sees them. Unlike times they are nearly the same in every run, so that
-// two builds can be compared on a busy machine. Reading the clock is a system call there. With
-// --files it also names the files of ours that each of them passes, inlined code included. Exit 0;
-// 1 when BUILD needs more than --limit allows beside BEFORE; 2 on a failure.
+// Uses callgrind to count the instructions and system calls that the daemon's main thread executes
+// per READ, WRITE and transaction. Unlike timings, these counts barely vary between runs, so two
+// builds can be compared on a busy machine. Under callgrind, reading the clock counts as a system
+// call. With --files, also lists the project's source files that each operation executes, including
+// inlined code.
+//
+// Exit status: 0 on success, 1 if BUILD exceeds BASELINE by more than --limit or makes an
+// additional system call, 2 on error.
 
 #include <fmt/format.h>
 
@@ -36,7 +39,8 @@ using namespace vxs::bench;
 
 constexpr int kStartLimitMs = 300'000;
 constexpr int kDumpLimitMs = 60'000;
-/// Less than one call more is what timers did meanwhile: on a busy machine there is more of it.
+/// Tolerated increase in system calls per operation. Timers add a fraction of a call, and more so
+/// on a busy machine.
 constexpr double kCallsOfTimers = 0.5;
 
 struct Operation {
@@ -50,17 +54,19 @@ constexpr std::array<Operation, 3> kOperations{{{"READ", make_read_script},
 struct Cost {
   double instructions = 0;
   double system_calls = 0;
-  std::map<std::string, double> files{};  ///< instructions, by path in the repository
+  /// Instruction counts, keyed by path within the repository.
+  std::map<std::string, double> files{};
 };
 using Costs = std::array<Cost, kOperations.size()>;
 
-/// What is other for the daemon of BUILD.
+/// Settings that apply to BUILD's daemon but not to the baseline.
 struct Beside {
-  std::vector<std::string> options{};  ///< of the daemon
-  std::string command{};               ///< runs beside it, and gets its directory as $1
+  std::vector<std::string> options{};  ///< Additional daemon options.
+  /// Shell command to run alongside the daemon; $1 is the daemon's directory.
+  std::string command{};
 };
 
-/// A daemon below callgrind.
+/// A daemon running under callgrind.
 class Observed {
  public:
   Observed(const std::filesystem::path& daemon, const Beside& beside)
@@ -69,19 +75,19 @@ class Observed {
     if (beside.command.empty()) return;
     beside_.emplace(Command{{"/bin/sh", "-c", beside.command, "sh", directory_.path()},
                             {},
-                            directory_.path() / "beside"});
+                            directory_.path() / "sidecar"});
   }
 
-  /// Throws if the command beside the daemon does not run any more.
+  /// Throws BenchError if the sidecar command has exited.
   void check_beside() {
     if (!beside_ || beside_->running()) return;
-    throw BenchError("the command of --beside ended: " +
-                     vxs::support::contents(directory_.path() / "beside"));
+    throw BenchError("the --sidecar command exited: " +
+                     vxs::support::contents(directory_.path() / "sidecar"));
   }
 
   [[nodiscard]] const std::string& socket_path() const { return socket_; }
 
-  /// What the main thread did since the last call.
+  /// Returns the cost incurred by the main thread since the previous call.
   Cost take() {
     ++part_;
     const std::string pid = std::to_string(process_.pid());
@@ -89,7 +95,8 @@ class Observed {
         Command{{"/usr/bin/vgdb", "--pid=" + pid, "dump"}, {}, directory_.path() / "vgdb"});
     const auto limit = std::chrono::steady_clock::now() + std::chrono::milliseconds(kDumpLimitMs);
     while (dump.running()) {
-      if (std::chrono::steady_clock::now() > limit) throw BenchError("callgrind does not answer");
+      if (std::chrono::steady_clock::now() > limit)
+        throw BenchError("timed out waiting for a callgrind dump");
       std::this_thread::sleep_for(std::chrono::milliseconds(10));
     }
     return read(profile() + "." + std::to_string(part_) + "-01");
@@ -119,15 +126,15 @@ class Observed {
         std::istringstream(line.substr(line.find(' '))) >> cost.instructions >> cost.system_calls;
       }
     }
-    if (cost.instructions == 0) throw BenchError("callgrind wrote no figures to " + part);
+    if (cost.instructions == 0) throw BenchError("no instruction count in callgrind dump " + part);
     cost.files = read_files(part);
     return cost;
   }
 
-  /// The lines are those of "Callgrind Format Specification": "fl=(3) /path", and later "fl=(3)",
-  /// says which file the costs below are of. "fi=" and "fe=" do the same for code inlined from
-  /// another file, and "cfi=" names the file of a called function. The line after "calls=" is what
-  /// that cost.
+  /// Returns the instruction count per source file in a profile (see the "Callgrind Format
+  /// Specification"). "fl=(3) /path", later abbreviated to "fl=(3)", selects the file for the cost
+  /// lines that follow. "fi=" and "fe=" do the same for inlined code, and "cfi=" names the file of
+  /// a called function. The line after "calls=" is the inclusive cost of that call and is skipped.
   static std::map<std::string, double> read_files(const std::string& part) {
     std::ifstream file(part);
     std::string line;
@@ -154,7 +161,7 @@ class Observed {
     return costs;
   }
 
-  /// Where a file's number is in a line that names one, else 0.
+  /// Returns the offset of the file ID in `line`, or 0 if the line does not name a file.
   static std::size_t file_at(const std::string& line) {
     for (const char* const key : {"fl=(", "fi=(", "fe=(", "cfi=(", "cfl=("}) {
       if (line.starts_with(key)) return std::strlen(key);
@@ -162,7 +169,8 @@ class Observed {
     return 0;
   }
 
-  /// Empty for a file that is not the product's.
+  /// Returns `path` relative to the repository, or an empty string if it is not a product source
+  /// file.
   static std::string in_repository(const std::string& path) {
     for (const char* const folder : {"/protocol/", "/store/", "/transactions/", "/daemon/"}) {
       const std::size_t at = path.find(folder);
@@ -172,7 +180,8 @@ class Observed {
   }
 
   ScratchDirectory directory_;
-  Process process_;  // after directory_: dies before it goes
+  // Declared after directory_, so that it is killed before the directory is removed.
+  Process process_;
   std::string socket_;
   std::optional<Process> beside_;
   unsigned part_ = 0;
@@ -207,18 +216,18 @@ Costs measure(const std::filesystem::path& build, unsigned operations, const Bes
     costs[i] = daemon.take();
     costs[i].instructions /= operations;
     costs[i].system_calls /= operations;
-    // Less than an instruction for each is what timers did meanwhile.
+    // Ignore files with less than one instruction per operation: they were only run by timers.
     std::erase_if(costs[i].files, [&](const auto& file) { return file.second < operations; });
   }
   daemon.check_beside();
   return costs;
 }
 
-/// True if nothing costs more than it may.
+/// Prints a comparison table. Returns true if all operations are within the limits.
 bool compare(const Costs& before, const Costs& after, double limit) {
   bool good = true;
-  fmt::print("{:<12} {:>12} {:>12} {:>7} {:>12} {:>12}\n", "main thread", "instructions", "before",
-             "ratio", "system calls", "before");
+  fmt::print("{:<12} {:>12} {:>12} {:>7} {:>12} {:>12}\n", "main thread", "instructions",
+             "baseline", "ratio", "system calls", "baseline");
   for (std::size_t i = 0; i < after.size(); ++i) {
     const double ratio = after[i].instructions / before[i].instructions;
     const bool dearer =
@@ -245,8 +254,8 @@ void show_files(const Costs& costs) {
     const auto in_daemon = std::count_if(files.begin(), files.end(), [](const auto& file) {
       return file.first.starts_with("daemon/");
     });
-    fmt::print("\n{} passes {} files, {} of them in daemon/:\n", kOperations[i].name, files.size(),
-               in_daemon);
+    fmt::print("\n{} executes code in {} files, {} of them in daemon/:\n", kOperations[i].name,
+               files.size(), in_daemon);
     for (const auto& [path, instructions] : files) fmt::print("  {}\n", path);
   }
 }
@@ -254,22 +263,28 @@ void show_files(const Costs& costs) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Counts instructions and system calls per request of vxenstored's main thread");
+  CLI::App app("Count the instructions and system calls per request in vxenstored's main thread");
   std::string build;
   std::string before;
   unsigned operations = 2000;
   double limit = 1.03;
-  app.add_option("BUILD", build, "a build directory")->required()->check(CLI::ExistingDirectory);
-  app.add_option("BEFORE", before, "another one to compare it with")->check(CLI::ExistingDirectory);
-  app.add_option("--operations", operations, "of each kind")->check(CLI::Range(10, 1'000'000));
+  app.add_option("BUILD", build, "Build directory to measure")
+      ->required()
+      ->check(CLI::ExistingDirectory);
+  app.add_option("BASELINE", before, "Build directory to compare with")
+      ->check(CLI::ExistingDirectory);
+  app.add_option("--operations", operations, "Run this many operations of each type")
+      ->check(CLI::Range(10, 1'000'000));
   bool files = false;
-  app.add_flag("--files", files, "name the files that each request passes");
-  app.add_option("--limit", limit, "instructions that are allowed, as a ratio to BEFORE's");
+  app.add_flag("--files", files, "List the source files that each operation executes");
+  app.add_option("--limit", limit,
+                 "Exit with 1 if the instruction ratio to BASELINE exceeds this value");
   Beside beside;
-  app.add_option("--vxenstored-option", beside.options, "one more option for BUILD's daemon")
+  app.add_option("--vxenstored-option", beside.options,
+                 "Pass an additional option to BUILD's daemon")
       ->allow_extra_args(false);
-  app.add_option("--beside", beside.command,
-                 "a shell command that runs beside BUILD's daemon, whose directory is $1");
+  app.add_option("--sidecar", beside.command,
+                 "Run a shell command alongside BUILD's daemon; $1 is the daemon's directory");
   try {
     app.parse(argc, argv);
     const Costs costs = measure(build, operations, beside);

@@ -1,5 +1,6 @@
-// The load generator's entry: exit 0 when all went well, 1 when a bar was
-// exceeded, 2 when something could not be run or the command line is wrong.
+// Entry point of the load generator.
+//
+// Exit status: 0 on success, 1 if a threshold was exceeded, 2 on a usage or runtime error.
 
 #include <sys/resource.h>
 
@@ -20,7 +21,7 @@ using namespace vxs::bench;
 constexpr int kBarExceeded = 1;
 constexpr int kCannotRun = 2;
 
-// The runner looks for these between two runs.
+// Blocks SIGINT and SIGTERM. The runner polls for them between runs.
 void block_interrupts() {
   sigset_t signals;
   sigemptyset(&signals);

@@ -8,7 +8,7 @@ namespace vxs::bench {
 namespace {
 
 constexpr int kQuietLimitMs = 5000;
-constexpr int kStockSettleMs = 100;  // these put nothing off
+constexpr int kStockSettleMs = 100;  // The stock daemons do not defer any work.
 
 double percentile_us(std::vector<std::uint64_t>& samples, double fraction) {
   if (samples.empty()) return 0;

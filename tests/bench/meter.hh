@@ -1,5 +1,5 @@
 #pragma once
-// From the readings before and after a load to a Measurement.
+// Computes a Measurement from CPU readings taken before and after a load.
 
 #include "tests/bench/cpu_meter.hh"
 #include "tests/bench/generator.hh"
@@ -7,15 +7,15 @@
 
 namespace vxs::bench {
 
-// Accumulates loads on one server; what happens between finish() and the next
-// begin() is not counted.
+// Accumulates one or more loads on a server. Activity between finish() and the next begin() is not
+// counted.
 class Meter {
  public:
   Meter(const Server& server, const MeasureOptions& options);
 
-  // Waits until the daemon is quiet and takes the first reading.
+  // Waits until the daemon is idle, then takes the initial CPU reading.
   void begin();
-  // Waits until it is quiet again and adds `load` and the CPU time used.
+  // Waits until the daemon is idle again, then adds `load` and the CPU time used to the totals.
   void finish(const LoadResult& load);
   [[nodiscard]] Measurement result() const;
 

@@ -1,5 +1,5 @@
-// Commits per CPU second of the history writer (bar: 40,000 at 1,000 domains of 60 nodes).
-// The figures are CPU time: fsync is off and the repository lies in /dev/shm.
+// Measures the history writer's commits per CPU second. The threshold is 40,000 with 1,000 domains
+// of 60 nodes each. To measure only CPU time, fsync is disabled and the repository is in /dev/shm.
 #include <benchmark/benchmark.h>
 
 #include <array>
@@ -14,13 +14,14 @@
 
 namespace {
 
-using namespace vxs;         // NOLINT(google-build-using-namespace): a program's only file
+using namespace vxs;         // NOLINT(google-build-using-namespace): single-file program
 using namespace vxs::store;  // NOLINT(google-build-using-namespace)
 
 constexpr int kDevices = 4;
 constexpr int kKeysOfDevice = 6;
 
-// A writer with `domains` domains of about 60 nodes each, and records that change them.
+// A history writer populated with `domains` domains of about 60 nodes each, with helpers to commit
+// changes.
 class Bench {
  public:
   explicit Bench(int domains) : domains_(domains) {
@@ -164,7 +165,8 @@ void HistoryThreeValueCommits(benchmark::State& state) {
 }
 BENCHMARK(HistoryThreeValueCommits)->Arg(10)->Arg(100)->Arg(1000)->Arg(10000);
 
-// Every commit a branch on the version 8 commits ago and its merge.
+// Each iteration commits a branch based on the revision 8 commits earlier, and a merge of that
+// branch.
 void HistoryMerges(benchmark::State& state) {
   Bench bench(static_cast<int>(state.range(0)));
   const HistoryStats before = bench.stats();

@@ -1,4 +1,4 @@
-// The journal's parts: an append, replay, checkpoints. Files on /dev/shm.
+// Benchmarks journal appends, replay and checkpoints. The files are in /dev/shm.
 #include <benchmark/benchmark.h>
 #include <unistd.h>
 
@@ -64,7 +64,7 @@ std::unique_ptr<Journal> open_or_throw(Env& env, const JournalOptions& options, 
   return std::move(*journal);
 }
 
-// One WRITE of a 20 byte path and a 20 byte value, as a socket client does it.
+// A typical WRITE from a socket client, with a 20-byte path and a 20-byte value.
 struct OneWrite {
   OneWrite() {
     change.path = "/local/domain/5/name";
@@ -122,7 +122,7 @@ void append_and_tail(benchmark::State& state) {
   Seq seq = 0;
   for (auto _ : state) {
     if (!journal->append(write.record(++seq)) || tail->next(visit) != JournalTail::Next::kRecord) {
-      state.SkipWithError("failed");
+      state.SkipWithError("append or tail failed");
       break;
     }
     if (journal->wants_preparation()) {
@@ -136,7 +136,7 @@ void append_and_tail(benchmark::State& state) {
 }
 BENCHMARK(append_and_tail);
 
-// `domains` * 60 nodes.
+// Populates the tree with `domains` domains of 61 nodes each.
 void fill(World& world, std::int64_t domains) {
   Seq seq = 0;
   const auto create = [&](const std::string& path, const std::string& value, DomId owner) {

@@ -1,5 +1,6 @@
-// What a request costs the daemon: the loop, the dispatcher and the sockets in one thread, without
-// a process that wakes the other. The client's two system calls are in the figure.
+// Measures the cost of a request through the event loop, dispatcher and sockets. Client and server
+// share one thread, so there are no cross-process wake-ups. The results include the client's two
+// system calls.
 #include <benchmark/benchmark.h>
 #include <sys/socket.h>
 
@@ -48,7 +49,7 @@ class Silence final : public daemon::Observer {
   void error(std::string_view) override {}
 };
 
-/// A daemon's main thread with as many clients as asked.
+/// The components of the daemon's main thread, with the given number of connected clients.
 class Host {
  public:
   explicit Host(std::size_t clients)
@@ -64,7 +65,7 @@ class Host {
     }
   }
 
-  /// One pass, as Daemon::one_pass().
+  /// Runs one event loop iteration, like Daemon::run_iteration().
   void pass() {
     loop_.run_once(true);
     sockets_->serve_backlog();
@@ -73,7 +74,7 @@ class Host {
     server_.apply_pauses();
   }
 
-  /// One request of each client in one pass.
+  /// Sends one request from each client and serves them all in one iteration.
   void round(const std::string& request) {
     char buffer[4200];
     for (const auto& client : clients_) {
@@ -102,7 +103,8 @@ class Host {
   daemon::Domains domains_;
   daemon::EventLoop loop_;
   daemon::Server server_;
-  process::Descriptor nobody_{::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};  ///< listened to
+  /// Placeholder for the listening socket; no client connects to it.
+  process::Descriptor nobody_{::socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0)};
   std::unique_ptr<daemon::Sessions> sessions_ = open_sessions();
   std::unique_ptr<daemon::SocketServer> sockets_;
   std::vector<process::Descriptor> clients_;

@@ -1,5 +1,5 @@
-// What keeping a connection costs per request: a request and a reply of 64 bytes through a socket
-// pair, received and sent plainly, and through a slot of a session area.
+// Measures the per-request overhead of preserved connections. A 64-byte request and reply travel
+// over a socket pair, either through plain buffers or through a session area slot.
 #include <benchmark/benchmark.h>
 #include <sys/socket.h>
 
@@ -85,7 +85,7 @@ void kept_connection(benchmark::State& state) {
 }
 BENCHMARK(kept_connection);
 
-/// Without the system calls.
+/// Measures only the slot operations, without system calls.
 void publish_a_reply(benchmark::State& state) {
   const auto area = make_area();
   SessionSlot& slot = open(*area, 1);
@@ -110,7 +110,7 @@ void open_and_close(benchmark::State& state) {
 }
 BENCHMARK(open_and_close);
 
-/// What a successor spends on the slots of `range` idle connections.
+/// Measures how long a restarted daemon takes to adopt the slots of range(0) idle connections.
 void adopt(benchmark::State& state) {
   auto area = make_area();
   for (std::int64_t id = 1; id <= state.range(0); ++id) {

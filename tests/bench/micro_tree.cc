@@ -1,4 +1,5 @@
-// What the tree costs: domains of 60 nodes as a toolstack makes them, at 10, 1,000 and 10,000.
+// Benchmarks tree operations with 10, 1,000 and 10,000 domains. Each domain has 60 nodes, laid out
+// as by a toolstack.
 #include <benchmark/benchmark.h>
 
 #include <array>
@@ -18,7 +19,7 @@ using vxs::store::PermTable;
 using vxs::store::Tree;
 using vxs::store::TreeStats;
 
-/// The 60 nodes of a domain, below /local/domain/N, parents first.
+/// Returns the 60 paths of a domain, relative to /local/domain/N, with parents before children.
 const std::vector<std::string>& domain_paths() {
   static const std::vector<std::string> paths = [] {
     std::vector<std::string> made{"",
@@ -85,8 +86,8 @@ class Store {
   Tree tree{stats, perms, perms, perms};
   vxs::Seq seq = 0;
   std::vector<std::string> domain_nodes;
-  std::vector<std::string> shallow;  ///< five components
-  std::vector<std::string> deep;     ///< seven components
+  std::vector<std::string> shallow;  ///< Paths with five components.
+  std::vector<std::string> deep;     ///< Paths with seven components.
 
  private:
   std::size_t domains_;
@@ -101,7 +102,8 @@ Store& store_of(std::size_t domains) {
   return *stores.back().second;
 }
 
-/// Paths to work on: `hot` always the same few, else any of the store.
+/// Returns the mask for path indices. "Hot" runs cycle through 8 paths, and cold runs through 4,096
+/// paths from the whole store.
 std::size_t mask(const benchmark::State& state) { return state.range(1) != 0 ? 7 : 4'095; }
 
 void find_depth_5(benchmark::State& state) {

@@ -1,4 +1,4 @@
-// What an event costs to match, with no, 1,000 and 10,000 watches that it does not concern.
+// Benchmarks the watch index with 0 to 100,000 unrelated watches.
 #include <benchmark/benchmark.h>
 
 #include <string>
@@ -9,7 +9,7 @@ namespace {
 
 using Index = vxs::daemon::BasicWatchIndex<std::uint64_t>;
 
-/// As guests and toolstacks place them, in other domains' directories.
+/// Returns a typical guest or toolstack watch path in a domain that the benchmarks do not touch.
 std::string unrelated(std::size_t i) {
   return "/local/domain/" + std::to_string(1'000 + i / 8) + "/device/vbd/" + std::to_string(i % 8) +
          "/state";

@@ -15,7 +15,7 @@ constexpr int kQuickDurationMs = 100;
 constexpr int kQuickWarmUpMs = 30;
 constexpr int kQuickSettleMs = 100;
 
-// What the command line says, before it is understood.
+// Option values as given on the command line, before validation and --quick are applied.
 struct Raw {
   std::vector<std::string> servers{"echo", "c", "o", "vxs"};
   std::vector<std::string> workloads;
@@ -37,34 +37,43 @@ struct Raw {
 
 void declare(CLI::App& app, Raw& raw) {
   app.add_option("--servers", raw.servers,
-                 "echo, c, o (oxenstored), vxs, kept (vxs with kept connections), before")
+                 "Select servers: echo, c (C xenstored), o (oxenstored), vxs, supervised (vxs with "
+                 "preserved connections), baseline")
       ->delimiter(',');
-  app.add_option("--workloads", raw.workloads, "names from --list, or prefixes such as read-")
+  app.add_option("--workloads", raw.workloads,
+                 "Select workloads by name (see --list) or by prefix, such as read-")
       ->delimiter(',');
-  app.add_option("--pairs", raw.pairs, "runs of each server")->check(CLI::Range(1, 1000));
-  app.add_option("--duration", raw.duration_ms, "measured time of a run, ms")
+  app.add_option("--pairs", raw.pairs, "Run each workload this many times on each server")
+      ->check(CLI::Range(1, 1000));
+  app.add_option("--duration", raw.duration_ms, "Set the measured time per run (ms)")
       ->check(CLI::Range(10, 600'000));
-  app.add_option("--warm-up", raw.warm_up_ms, "unmeasured time before it, ms")
+  app.add_option("--warm-up", raw.warm_up_ms, "Set the warm-up time per run (ms)")
       ->check(CLI::Range(0, 60'000));
-  app.add_option("--settle", raw.settle_ms, "idle time of vxenstored before its CPU is read, ms")
+  app.add_option("--settle", raw.settle_ms,
+                 "Wait until vxenstored has been idle this long before reading its CPU time (ms)")
       ->check(CLI::Range(100, 10'000));
-  app.add_option("--patience", raw.patience_s, "limit for starting VMs, s")
+  app.add_option("--timeout", raw.patience_s, "Set the timeout for starting VMs (s)")
       ->check(CLI::Range(1, 3600));
   app.add_option("--alive", raw.alive,
-                 "one: a fresh daemon per run, alone; all: all daemons live, one is loaded")
+                 "Start a new daemon for each run (one), or keep all daemons running and load one "
+                 "at a time (all)")
       ->check(CLI::IsMember({"one", "all"}));
-  app.add_flag("--quick", raw.quick, "few workloads, 2 pairs, 0.1 s each: under a minute");
-  app.add_flag("--bars", raw.all_bars, "exit 1 when a limit of the project is exceeded");
-  app.add_option("--bar", raw.bars, "NAME=LIMIT: cpu-ratio, eagain, watch-growth, scale-growth");
-  app.add_option("--bar-factor", raw.bar_factor, "multiplies every limit")
+  app.add_flag("--quick", raw.quick,
+               "Run a few workloads twice for 0.1 s each (takes under a minute)");
+  app.add_flag("--default-thresholds", raw.all_bars,
+               "Exit with 1 if a default threshold is exceeded");
+  app.add_option("--threshold", raw.bars,
+                 "Check NAME=LIMIT, where NAME is cpu-ratio, eagain, watch-growth or scale-growth");
+  app.add_option("--threshold-factor", raw.bar_factor, "Multiply all thresholds by this factor")
       ->check(CLI::PositiveNumber);
-  app.add_option("--json", raw.json_file, "write all figures to this file");
-  app.add_flag("--markdown", raw.markdown, "print a Markdown table");
-  app.add_flag("--list", raw.list, "print the workloads' names");
-  app.add_option("--vxenstored", raw.paths.vxenstored, "the daemon under test");
-  app.add_option("--before", raw.paths.before,
-                 "the vxenstored of another build: the server 'before', to compare with 'kept'");
-  app.add_option("--vxenstored-option", raw.paths.extra_options, "one more option for it");
+  app.add_option("--json", raw.json_file, "Write all results to this file as JSON");
+  app.add_flag("--markdown", raw.markdown, "Print the results as a Markdown table");
+  app.add_flag("--list", raw.list, "List the workloads");
+  app.add_option("--vxenstored", raw.paths.vxenstored, "Use this vxenstored binary");
+  app.add_option("--baseline", raw.paths.before,
+                 "Use this vxenstored binary as server 'baseline', to compare with 'supervised'");
+  app.add_option("--vxenstored-option", raw.paths.extra_options,
+                 "Pass an additional option to vxenstored");
 }
 
 std::vector<Workload> choose(const Raw& raw) {
@@ -80,8 +89,7 @@ std::vector<Workload> choose(const Raw& raw) {
     }
     if (wanted) chosen.push_back(std::move(workload));
   }
-  if (!unused.empty())
-    throw BenchError("no workload is called " + unused.front() + " (see --list)");
+  if (!unused.empty()) throw BenchError("unknown workload '" + unused.front() + "' (see --list)");
   return chosen;
 }
 
@@ -110,7 +118,7 @@ Options understand(const Raw& raw, bool pairs_given, bool duration_given) {
 }  // namespace
 
 std::optional<Options> parse_options(int argc, char** argv, int& exit_code) {
-  CLI::App app("Compares vxenstored with the packaged xenstored and oxenstored and an echo server");
+  CLI::App app("Compare vxenstored with C xenstored, oxenstored and an echo server");
   Raw raw;
   declare(app, raw);
   exit_code = 0;

@@ -1,5 +1,5 @@
 #pragma once
-// loadgen's command line.
+// Command-line parsing for loadgen.
 
 #include <optional>
 #include <string>
@@ -11,14 +11,14 @@ namespace vxs::bench {
 
 struct Options {
   Plan plan;
-  Bars bars;  // empty: nothing is checked
+  Bars bars;  // If empty, no checks are made.
   double bar_factor = 1.0;
   std::string json_file;
   bool markdown = false;
 };
 
-// Nothing after --help, --list or a usage error, with `exit_code` set.
-// Throws BenchError for a server, workload or bar that does not exist.
+// Parses the command line. After --help, --list or a usage error, sets `exit_code` and returns
+// nullopt. Throws BenchError for an unknown server, workload or threshold.
 [[nodiscard]] std::optional<Options> parse_options(int argc, char** argv, int& exit_code);
 
 }  // namespace vxs::bench

@@ -19,8 +19,8 @@ namespace {
 
 constexpr int kExecFailed = 127;
 
-// In the child: our death ends it, and it starts with no signal blocked (main()
-// blocks the ones it waits for).
+// Runs in the child. Sets the parent-death signal and unblocks all signals, because main() may have
+// blocked some.
 void prepare_child(int death_signal) {
   ::prctl(PR_SET_PDEATHSIG, death_signal);
   sigset_t none;
@@ -41,7 +41,7 @@ pid_t fork_or_throw() {
   ::dup2(null, STDIN_FILENO);
   ::dup2(log, STDOUT_FILENO);
   ::dup2(log, STDERR_FILENO);
-  // Either would lead a daemon away from its scratch directory.
+  // These variables would make the daemon use sockets outside its scratch directory.
   for (const char* name : {"XENSTORED_PATH", "NOTIFY_SOCKET"}) ::unsetenv(name);
   for (const auto& [name, value] : command.environment) ::setenv(name.c_str(), value.c_str(), 1);
   std::vector<std::string> arguments = command.arguments;
@@ -56,7 +56,7 @@ pid_t fork_or_throw() {
 
 ScratchDirectory::ScratchDirectory() {
   std::string name = "/dev/shm/vxs-bench-XXXXXX";
-  if (::mkdtemp(name.data()) == nullptr) throw BenchError("cannot make a directory on /dev/shm");
+  if (::mkdtemp(name.data()) == nullptr) throw BenchError("cannot create a directory in /dev/shm");
   path_ = name;
 }
 

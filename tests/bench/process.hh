@@ -1,5 +1,5 @@
 #pragma once
-// Child processes and their scratch directories.
+// Child processes and scratch directories for benchmarks.
 
 #include <sys/types.h>
 
@@ -12,8 +12,8 @@
 
 namespace vxs::bench {
 
-// A directory on /dev/shm (a tmpfs, so that no disk is measured), removed with
-// everything in it at the end of its life.
+// A temporary directory that is removed recursively on destruction. It is created in /dev/shm, a
+// tmpfs, so that disk I/O does not affect the results.
 class ScratchDirectory {
  public:
   ScratchDirectory();
@@ -27,28 +27,29 @@ class ScratchDirectory {
 };
 
 struct Command {
-  std::vector<std::string> arguments;                            // the first is the program's path
-  std::vector<std::pair<std::string, std::string>> environment;  // added to ours
-  std::filesystem::path log;                                     // standard output and error
-  int death_signal = SIGKILL;                                    // what it gets when we die
+  std::vector<std::string> arguments;  // The first element is the path of the program.
+  // Added to the inherited environment.
+  std::vector<std::pair<std::string, std::string>> environment;
+  std::filesystem::path log;   // Receives standard output and standard error.
+  int death_signal = SIGKILL;  // Sent to the child when the parent exits.
 };
 
-// A child that dies with its owner, and with this process.
+// A child process. It is killed when this object is destroyed, and signalled if the parent exits.
 class Process {
  public:
-  // Throws BenchError when fork fails; a failed exec shows as an early exit.
+  // Throws BenchError if fork() fails. If exec fails, the child exits with status 127.
   explicit Process(const Command& command);
-  // Runs `body` in a forked child instead of a program; its result is the exit code.
+  // Runs `body` in a forked child, which exits with the value that `body` returns.
   explicit Process(const std::function<int()>& body);
   ~Process();
   Process(const Process&) = delete;
   Process& operator=(const Process&) = delete;
 
   [[nodiscard]] pid_t pid() const { return pid_; }
-  // True while the child has not exited; reaps it when it has.
+  // Returns true if the child is still running. Reaps the child if it has exited.
   [[nodiscard]] bool running();
-  // Sends `signal` and waits until the child has exited; after `patience_ms` it
-  // is killed. Does nothing when it has exited already.
+  // Sends `signal` and waits for the child to exit, sending SIGKILL after `timeout_ms`. Does
+  // nothing if the child has already exited.
   void stop(int signal, int patience_ms);
 
  private:

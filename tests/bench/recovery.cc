@@ -1,6 +1,8 @@
-// Measures how long vxenstored takes from exec to its first reply, with a large
-// tree in a clean checkpoint and a tail of journal records behind it, and how
-// much memory a node costs. Exit 0; 1 when --limit was exceeded; 2 on a failure.
+// Measures the time from exec to vxenstored's first reply when it has to load a large checkpoint
+// and replay the journal records written after it (the tail). Also reports the memory usage per
+// node.
+//
+// Exit status: 0 on success, 1 if --limit was exceeded, 2 on error.
 
 #include <fmt/format.h>
 
@@ -37,19 +39,19 @@ struct Options {
   std::uint64_t domains = 10'000;
   std::uint64_t tail = 10'000;
   unsigned runs = 5;
-  double limit_s = 0;  // 0: none
+  double limit_s = 0;  // 0 means no limit.
   ServerPaths paths = default_server_paths();
 };
 
-// The directory layout of vxenstored_command(): state and journal are what a
-// restart finds; both are saved and put back for each run.
+// A scratch directory with the layout of vxenstored_command(). The state and journal directories
+// are saved once and restored before each run, so that every run recovers the same data.
 class Playground {
  public:
   explicit Playground(const ServerPaths& paths) : paths_(paths) {}
 
   [[nodiscard]] std::string socket_path() const { return directory_.path() / "run" / "socket"; }
 
-  // Exec without waiting for an answer.
+  // Starts the daemon without waiting until it is ready.
   [[nodiscard]] std::unique_ptr<Process> launch() const {
     return std::make_unique<Process>(vxenstored_command(directory_.path(), paths_));
   }
@@ -80,7 +82,7 @@ class Playground {
   ServerPaths paths_;
 };
 
-// One READ; nothing when it was refused.
+// Reads `path`. Returns nullopt if the daemon replies with an error.
 std::optional<std::string> read_value(const std::string& socket_path, const std::string& path) {
   Connection connection(socket_path);
   std::optional<std::string> value;
@@ -104,8 +106,8 @@ double per_node(std::uint64_t bytes, std::uint64_t empty, std::uint64_t nodes) {
   return bytes <= empty ? 0 : static_cast<double>(bytes - empty) / static_cast<double>(nodes);
 }
 
-// Builds the state, ends the daemon cleanly, starts it again, writes the tail
-// and kills it. Returns the RSS of the empty daemon.
+// Populates the store and shuts the daemon down cleanly, which writes a checkpoint. Then restarts
+// the daemon, writes the tail and kills it. Returns the daemon's RSS with an empty store.
 std::uint64_t build_state(const Playground& ground, const Options& options) {
   const std::uint64_t nodes = options.domains * kNodesPerDomain;
   auto process = ground.start();
@@ -127,7 +129,7 @@ std::uint64_t build_state(const Playground& ground, const Options& options) {
   const auto stop_began = Clock::now();
   process->stop(SIGTERM, kStopLimitMs);
   const std::chrono::duration<double> stop_took = Clock::now() - stop_began;
-  fmt::print("clean stop in {:.2f} s\n", stop_took.count());
+  fmt::print("clean shutdown in {:.2f} s\n", stop_took.count());
 
   process = ground.start();
   Connection connection(ground.socket_path());
@@ -142,7 +144,7 @@ struct Run {
   std::uint64_t rss = 0;
 };
 
-// Exec to the reply of a READ that must see the last record of the tail.
+// Measures the time from exec to the reply to a READ, which must return the last value of the tail.
 Run measure(const Playground& ground, const Options& options) {
   ground.put_back();
   const auto began = Clock::now();
@@ -154,9 +156,9 @@ Run measure(const Playground& ground, const Options& options) {
       value = read_value(ground.socket_path(), last_tail_path(options.domains, options.tail));
       answered = true;
     } catch (const BenchError&) {
-      // Not listening yet.
-      if (!process->running()) throw BenchError("vxenstored exited while it recovered");
-      if (Clock::now() > limit) throw BenchError("vxenstored does not answer after its restart");
+      // The daemon is not listening yet.
+      if (!process->running()) throw BenchError("vxenstored exited during recovery");
+      if (Clock::now() > limit) throw BenchError("timed out waiting for vxenstored to recover");
       const timespec pause{0, 500'000};
       ::nanosleep(&pause, nullptr);
     }
@@ -165,7 +167,7 @@ Run measure(const Playground& ground, const Options& options) {
   run.seconds = std::chrono::duration<double>(Clock::now() - began).count();
   run.cpu = read_cpu_times(process->pid());
   if (value != last_tail_value(options.tail)) {
-    throw BenchError("the last write before the kill is lost: found '" +
+    throw BenchError("the last write before SIGKILL was lost: found '" +
                      value.value_or("(no such node)") + "'");
   }
   wait_until_quiet(process->pid(), kSettleMs, kQuietLimitMs);
@@ -201,16 +203,17 @@ int run(const Options& options) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Times vxenstored from exec to its first reply, with a large state");
+  CLI::App app("Measure the time from exec to vxenstored's first reply with a large store");
   Options options;
-  app.add_option("--domains", options.domains, "domains of 60 nodes each")
+  app.add_option("--domains", options.domains, "Create this many domains of 60 nodes each")
       ->check(CLI::Range(1U, 10'000'000U));
-  app.add_option("--tail", options.tail, "records behind the checkpoint")
+  app.add_option("--tail", options.tail, "Write this many records after the checkpoint")
       ->check(CLI::Range(1U, 10'000'000U));
-  app.add_option("--runs", options.runs, "timed restarts")->check(CLI::Range(1, 1000));
-  app.add_option("--limit", options.limit_s, "exit 1 when the median takes longer, s");
-  app.add_option("--vxenstored", options.paths.vxenstored, "the daemon under test");
-  app.add_option("--vxenstored-option", options.paths.extra_options, "one more option for it");
+  app.add_option("--runs", options.runs, "Measure this many restarts")->check(CLI::Range(1, 1000));
+  app.add_option("--limit", options.limit_s, "Exit with 1 if the median exceeds this time (s)");
+  app.add_option("--vxenstored", options.paths.vxenstored, "Use this vxenstored binary");
+  app.add_option("--vxenstored-option", options.paths.extra_options,
+                 "Pass an additional option to vxenstored");
   try {
     app.parse(argc, argv);
     return run(options);

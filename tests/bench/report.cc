@@ -22,7 +22,7 @@ using Row = std::array<std::string, kColumns>;
 const Row kHeading{"workload",       "server",        "ops/s",     "requests/s", "p50 µs", "p99 µs",
                    "CPU main µs/op", "CPU all µs/op", "EAGAIN/op", "main ÷ C",   "all ÷ C"};
 
-// Three significant figures are more than the machine's noise allows.
+// Formats `value` with about three significant digits; any more would be measurement noise.
 std::string number(double value) {
   if (value >= 10'000) return fmt::format("{:.0f}k", value / 1000);
   if (value >= 1'000) return fmt::format("{:.1f}k", value / 1000);
@@ -66,7 +66,7 @@ std::vector<Row> rows_of(const std::vector<WorkloadResult>& results) {
   return rows;
 }
 
-// Characters, not bytes: µ and ÷ are two bytes each.
+// Returns the width in characters rather than bytes, because µ and ÷ take two bytes in UTF-8.
 std::size_t width_of(const std::string& text) {
   return static_cast<std::size_t>(std::count_if(text.begin(), text.end(), [](char c) {
     return (static_cast<unsigned char>(c) & 0xC0) != 0x80;
@@ -97,7 +97,7 @@ Json json_of(const Measurement& m) {
           {"p99_us", m.p99_us},
           {"main_cpu_us_per_operation", m.main_cpu_us},
           {"all_cpu_us_per_operation", m.all_cpu_us},
-          {"quiet", m.quiet}};
+          {"idle", m.quiet}};
 }
 
 Json ratios_of(const WorkloadResult& result, ServerKind server) {
@@ -136,7 +136,7 @@ void print_table(std::ostream& out, const std::vector<WorkloadResult>& results) 
   std::string title;
   for (const Row& row : rows) {
     for (std::size_t i = 0; i < kColumns; ++i) {
-      // A workload's name stands at its first row only.
+      // Print the workload's title only in its first row.
       const std::string& text = i == 0 && row[0] == title ? std::string() : row[i];
       const std::string padding(widths[i] - width_of(text), ' ');
       out << (i < 2 ? text + padding : padding + text) << (i + 1 == kColumns ? "\n" : "  ");
@@ -147,10 +147,11 @@ void print_table(std::ostream& out, const std::vector<WorkloadResult>& results) 
 
 void print_markdown(std::ostream& out, const Plan& plan,
                     const std::vector<WorkloadResult>& results) {
-  out << fmt::format("{}; {} runs each, {}, interleaved, {} ms; medians, ratios by pair.\n\n",
-                     host_text(), plan.pairs,
-                     plan.all_alive ? "all daemons alive and one loaded" : "one daemon at a time",
-                     plan.measure.duration.count());
+  out << fmt::format(
+      "{}; {} runs each, {}, interleaved, {} ms; medians, with ratios computed per pair.\n\n",
+      host_text(), plan.pairs,
+      plan.all_alive ? "all daemons running, one under load" : "one daemon at a time",
+      plan.measure.duration.count());
   const std::vector<Row> rows = rows_of(results);
   for (std::size_t r = 0; r < rows.size(); ++r) {
     for (const std::string& text : rows[r]) out << "| " << text << " ";
@@ -167,10 +168,10 @@ void print_json(std::ostream& out, const Plan& plan, const std::vector<WorkloadR
   for (const WorkloadResult& result : results) workloads.push_back(json_of(result));
   Json bars = Json::array();
   for (const BarCheck& check : checks) {
-    bars.push_back({{"bar", check.what},
+    bars.push_back({{"name", check.what},
                     {"value", check.value},
                     {"limit", check.limit},
-                    {"held", check.held()}});
+                    {"passed", check.held()}});
   }
   const Json all = {{"host", host_text()},
                     {"plan",
@@ -178,13 +179,13 @@ void print_json(std::ostream& out, const Plan& plan, const std::vector<WorkloadR
                       {"all_alive", plan.all_alive},
                       {"duration_ms", plan.measure.duration.count()}}},
                     {"workloads", std::move(workloads)},
-                    {"bars", std::move(bars)}};
+                    {"thresholds", std::move(bars)}};
   out << all.dump(2) << "\n";
 }
 
 void print_bars(std::ostream& out, const std::vector<BarCheck>& checks) {
   for (const BarCheck& check : checks) {
-    out << fmt::format("{} {}: {:.2f}, limit {:.2f}\n", check.held() ? "held    " : "EXCEEDED",
+    out << fmt::format("{} {}: {:.2f}, limit {:.2f}\n", check.held() ? "ok      " : "EXCEEDED",
                        check.what, check.value, check.limit);
   }
 }

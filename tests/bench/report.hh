@@ -1,5 +1,5 @@
 #pragma once
-// The results, for a person, for docs/performance.md and for programs.
+// Prints loadgen's results as plain text, Markdown or JSON.
 
 #include <ostream>
 #include <vector>
@@ -9,13 +9,13 @@
 
 namespace vxs::bench {
 
-// Aligned columns for a terminal.
+// Prints a table with aligned columns.
 void print_table(std::ostream& out, const std::vector<WorkloadResult>& results);
-// The same rows as a Markdown table, with one line above it that says how they
-// were measured.
+// Prints the same table in Markdown, preceded by a line that describes the host and the plan.
 void print_markdown(std::ostream& out, const Plan& plan,
                     const std::vector<WorkloadResult>& results);
-// {"host", "plan", "workloads": [{"name", "servers": {NAME: {"median", "ratio", "runs"}}}], "bars"}
+// Prints a JSON object with the keys "host", "plan", "workloads" and "thresholds". Each workload
+// has the form {"name", "title", "servers": {NAME: {"median", "ratio_to_c", "runs"}}}.
 void print_json(std::ostream& out, const Plan& plan, const std::vector<WorkloadResult>& results,
                 const std::vector<BarCheck>& checks);
 void print_bars(std::ostream& out, const std::vector<BarCheck>& checks);

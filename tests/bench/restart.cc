@@ -1,6 +1,8 @@
-// Kills the daemon below its supervisor, with many guests and a tail of journal records, and times
-// how long a client waits that is connected and asks at that moment. Prints where the time goes.
-// Exit 0; 1 when --limit-ms was exceeded; 2 on a failure.
+// Kills a supervised daemon that has many guests and a tail of journal records, and measures how
+// long a connected client waits for the reply to a request sent at that moment. Prints a breakdown
+// of the time.
+//
+// Exit status: 0 on success, 1 if --limit-ms was exceeded, 2 on error.
 
 #include <fmt/format.h>
 #include <poll.h>
@@ -37,7 +39,7 @@ struct Options {
   std::uint32_t domains = 1000;
   std::vector<std::uint64_t> tails{0, 10'000, 100'000};
   unsigned runs = 5;
-  double limit_ms = 0;  // 0: none
+  double limit_ms = 0;  // 0 means no limit.
   bool guests = true;
   ServerPaths paths = default_server_paths();
 };
@@ -46,13 +48,14 @@ double milliseconds(Clock::duration time) {
   return std::chrono::duration<double, std::milli>(time).count();
 }
 
+// The results of one restart. All times are measured from the SIGKILL.
 struct Run {
-  double died_ms = 0;   // the process is gone, and the supervisor sees it
-  double main_ms = 0;   // the next one is in main(): started, linked
-  double reply_ms = 0;  // the client has its answer
-  double own_ms = 0;    // of that, what is not the doing of a busy machine
-  double guest_ms = 0;  // and a guest one to what it asked after that
-  std::string steps;    // as the daemon says
+  double died_ms = 0;   // The old daemon has exited, which the supervisor can now detect.
+  double main_ms = 0;   // The new daemon has entered main(), after exec and dynamic linking.
+  double reply_ms = 0;  // The socket client has received its reply.
+  double own_ms = 0;    // reply_ms minus the time spent waiting for a CPU.
+  double guest_ms = 0;  // A guest has received the reply to a request sent after reply_ms.
+  std::string steps;    // Start-up timings from the daemon's log.
   std::string replayed;
 };
 
@@ -69,7 +72,7 @@ class Host {
     }
   }
 
-  // All that was done so far goes to a checkpoint.
+  // Restarts the daemon cleanly, which writes the current state to a checkpoint.
   void checkpoint() {
     client_.reset();
     supervised_.start_anew();
@@ -83,7 +86,7 @@ class Host {
     tail_ = records;
   }
 
-  // restart(), with the end of what the daemons said if that fails.
+  // Calls restart() and prints the end of the log if it fails.
   Run restart_or_show() {
     try {
       return restart();
@@ -106,7 +109,8 @@ class Host {
     std::optional<Reply> reply;
     while (!reply) {
       pollfd polled[] = {{client_->descriptor(), POLLIN, 0}, {pidfd, POLLIN, 0}};
-      if (::poll(polled, 2, kAnswerLimitMs) <= 0) throw BenchError("no answer after the kill");
+      if (::poll(polled, 2, kAnswerLimitMs) <= 0)
+        throw BenchError("timed out waiting for a reply after SIGKILL");
       if (polled[1].revents != 0) {
         run.died_ms = milliseconds(Clock::now() - killed);
         ::close(std::exchange(pidfd, -1));
@@ -119,11 +123,11 @@ class Host {
     run.own_ms = run.reply_ms + waited_before -
                  waited_for_processor_ms(supervised_.wait_for_daemon()) -
                  waited_for_processor_ms(supervised_.supervisor()) - self_waited_for_processor_ms();
-    if (reply->body != "value-1") throw BenchError("a wrong answer after the kill");
+    if (reply->body != "value-1") throw BenchError("unexpected reply after SIGKILL");
     if (!guests_.empty()) {
       RingConnection& guest = guests_[guests_.size() / 2];
       append_request(guest.output(), MessageType::kRead, 0, {path_body("memory/target")});
-      if (guest.exchange().type != MessageType::kRead) throw BenchError("a guest is refused");
+      if (guest.exchange().type != MessageType::kRead) throw BenchError("guest READ failed");
       run.guest_ms = milliseconds(Clock::now() - killed);
     }
     read_log(run, killed);
@@ -131,6 +135,9 @@ class Host {
   }
 
  private:
+  // Extracts the start-up timings (see daemon/app/start_times.cc) and the number of replayed
+  // records from the log. Waits up to 1 s for the timings to follow the supervisor's restart
+  // message.
   void read_log(Run& run, Clock::time_point killed) const {
     std::string log = supervised_.log();
     for (int i = 0; i < 100 && log.rfind("kept); restarting") > log.rfind("ms per step: "); ++i) {
@@ -149,7 +156,7 @@ class Host {
   const Options& options_;
   Supervised supervised_;
   std::optional<vxs::fakexen::Machine> machine_;
-  std::vector<RingConnection> guests_;  // after machine_: they unmap through it
+  std::vector<RingConnection> guests_;  // Declared after machine_, which their destructors use.
   std::optional<Connection> client_;
   std::uint64_t tail_ = 0;
 };
@@ -166,8 +173,8 @@ int measure(const Options& options) {
       replies.push_back(run.reply_ms);
       own.push_back(run.own_ms);
       fmt::print(
-          "{} domains, tail {} ({} replayed): first reply {:.1f} ms, a guest's {:.1f} ms; gone "
-          "after {:.1f}, main() after {:.1f}; {}\n",
+          "{} domains, tail {} ({} replayed): first reply {:.1f} ms, guest reply {:.1f} ms; "
+          "exit at {:.1f} ms, main() at {:.1f} ms; wall/CPU ms per step: {}\n",
           options.domains, tail, run.replayed, run.reply_ms, run.guest_ms, run.died_ms, run.main_ms,
           run.steps);
       (void)std::fflush(stdout);
@@ -176,8 +183,9 @@ int measure(const Options& options) {
     std::sort(own.begin(), own.end());
     const double median = own[own.size() / 2];
     worst = std::max(worst, median);
-    fmt::print("tail {}: median {:.1f} ms, best {:.1f}, worst {:.1f}; with a processor {:.1f}\n",
-               tail, replies[replies.size() / 2], replies.front(), replies.back(), median);
+    fmt::print(
+        "tail {}: median {:.1f} ms, best {:.1f}, worst {:.1f}; median excluding CPU wait {:.1f}\n",
+        tail, replies[replies.size() / 2], replies.front(), replies.back(), median);
   }
   if (options.limit_ms <= 0 || worst <= options.limit_ms) return 0;
   fmt::print("EXCEEDED: the limit is {:.1f} ms\n", options.limit_ms);
@@ -187,18 +195,21 @@ int measure(const Options& options) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Times vxenstored from its kill -9 to the first reply of the next one");
+  CLI::App app("Measure the time from SIGKILL to the first reply of the restarted vxenstored");
   Options options;
   bool no_guests = false;
-  app.add_option("--domains", options.domains, "introduced domains of 60 nodes each")
+  app.add_option("--domains", options.domains, "Introduce this many domains of 60 nodes each")
       ->check(CLI::Range(1U, 4000U));
-  app.add_option("--tail", options.tails, "records behind the checkpoint, ascending");
-  app.add_option("--runs", options.runs, "kills for each tail")->check(CLI::Range(1, 10'000));
+  app.add_option("--tail", options.tails,
+                 "Measure with these numbers of records after the checkpoint (in ascending order)");
+  app.add_option("--runs", options.runs, "Measure this many restarts per tail length")
+      ->check(CLI::Range(1, 10'000));
   app.add_option("--limit-ms", options.limit_ms,
-                 "exit 1 when a median takes longer, without waiting for a processor");
-  app.add_flag("--no-guests", no_guests, "nodes only: no Xen, no rings");
-  app.add_option("--vxenstored", options.paths.vxenstored, "the daemon under test");
-  app.add_option("--vxenstored-option", options.paths.extra_options, "one more option for it");
+                 "Exit with 1 if a median, excluding time spent waiting for a CPU, exceeds this");
+  app.add_flag("--no-guests", no_guests, "Create only the nodes, without Xen or rings");
+  app.add_option("--vxenstored", options.paths.vxenstored, "Use this vxenstored binary");
+  app.add_option("--vxenstored-option", options.paths.extra_options,
+                 "Pass an additional option to vxenstored");
   try {
     app.parse(argc, argv);
     options.guests = !no_guests;

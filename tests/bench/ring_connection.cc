@@ -18,7 +18,7 @@ constexpr std::chrono::minutes kSilence{1};
 
 fakexen::Domain existing(fakexen::Machine& machine, std::uint32_t domid) {
   const auto domain = machine.domain(domid);
-  if (!domain) throw BenchError("there is no domain " + std::to_string(domid));
+  if (!domain) throw BenchError("domain " + std::to_string(domid) + " does not exist");
   return *domain;
 }
 
@@ -67,7 +67,8 @@ bool RingConnection::push() {
     output_.clear();
     sent_ = 0;
   }
-  if (!machine_->send(domain_.domid, domain_.store_port)) throw BenchError("a guest is gone");
+  if (!machine_->send(domain_.domid, domain_.store_port))
+    throw BenchError("cannot notify the guest's event channel");
   return true;
 }
 
@@ -75,7 +76,7 @@ bool RingConnection::pull() {
   const std::uint32_t consumer = page_.get(GuestPage::kRspCons);
   const std::uint32_t count = page_.get(GuestPage::kRspProd) - consumer;
   if (count == 0) return false;
-  if (count > kRingSize) throw BenchError("the ring holds more than it can");
+  if (count > kRingSize) throw BenchError("invalid response ring indices");
   if (taken_ == input_.size()) {
     input_.clear();
     taken_ = 0;
@@ -93,7 +94,7 @@ std::optional<Reply> RingConnection::next() {
   if (input_.size() - taken_ < kHeaderSize) return std::nullopt;
   Header header;
   std::memcpy(&header, input_.data() + taken_, kHeaderSize);
-  if (header.length > kMaxPayload) throw BenchError("the daemon sent an over-long message");
+  if (header.length > kMaxPayload) throw BenchError("the daemon sent an oversized message");
   if (input_.size() - taken_ < kHeaderSize + header.length) return std::nullopt;
   const Reply reply{static_cast<MessageType>(header.type), header.transaction,
                     std::string_view(input_).substr(taken_ + kHeaderSize, header.length)};
@@ -111,7 +112,8 @@ std::optional<Reply> RingConnection::next_reply() {
 Reply RingConnection::exchange() {
   std::optional<Clock::time_point> limit;
   for (;;) {
-    // Before the looks at the ring, so that what comes after them ends the wait.
+    // Read the notification counter before checking the ring, so that a later notification ends the
+    // wait.
     const std::uint32_t seen = machine_->doorbell(domain_.domid);
     const bool pushed = push();
     const bool pulled = pull();
@@ -120,7 +122,7 @@ Reply RingConnection::exchange() {
     }
     if (pushed && sent_ < output_.size()) continue;
     if (!limit) limit = Clock::now() + kSilence;
-    if (Clock::now() > *limit) throw BenchError("the daemon does not answer a guest");
+    if (Clock::now() > *limit) throw BenchError("timed out waiting for a reply on a guest ring");
     machine_->wait(domain_.domid, seen, std::chrono::milliseconds(1000));
   }
 }

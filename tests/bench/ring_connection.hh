@@ -1,6 +1,6 @@
 #pragma once
-// A guest of the fake machine at its Xenstore ring: a blocking client that waits by the event
-// channel's doorbell, as a guest's kernel does. Not for use by two threads; several may share a
+// The guest end of a Xenstore ring on the fake Xen machine. Like a guest kernel, it blocks on the
+// event channel while it waits for a reply. Not thread-safe, but several connections may share a
 // machine.
 
 #include <chrono>
@@ -16,7 +16,8 @@ namespace vxs::bench {
 
 class RingConnection {
  public:
-  // Maps the ring of an existing domain; throws BenchError. `machine` must outlive it.
+  // Maps the ring of an existing domain. Throws BenchError on failure. `machine` must outlive this
+  // object.
   RingConnection(fakexen::Machine& machine, std::uint32_t domid);
   ~RingConnection();
   RingConnection(RingConnection&& other) noexcept;
@@ -24,23 +25,24 @@ class RingConnection {
   RingConnection(const RingConnection&) = delete;
   RingConnection& operator=(const RingConnection&) = delete;
 
-  // The body of the INTRODUCE for this domain.
+  // Returns the body of the INTRODUCE request for this domain.
   [[nodiscard]] std::string introduction() const;
 
-  // Append one request to this, then call exchange().
+  // Returns the output buffer. Append one request to it, then call exchange().
   [[nodiscard]] std::string& output() { return output_; }
 
-  // Sends the output and waits for the next reply; events on the way are dropped. One event is
-  // sent for each piece of a request, and one for a full ring of replies that was emptied, as
-  // Linux does. Throws BenchError when the daemon does not answer within a minute. The reply is
-  // valid until the next call.
+  // Sends the output and waits for the next reply, discarding any watch events. Like Linux, it
+  // notifies the event channel after writing each part of a request and after draining a full
+  // response ring. Throws BenchError if there is no reply within a minute. The reply is valid until
+  // the next call.
   [[nodiscard]] Reply exchange();
 
-  // Drops the events that have come since.
+  // Discards all pending watch events.
   void drop_events();
 
  private:
-  // True when bytes were moved.
+  // push() writes to the request ring and pull() reads from the response ring. Both return true if
+  // they transferred any bytes.
   bool push();
   bool pull();
   [[nodiscard]] std::optional<Reply> next();

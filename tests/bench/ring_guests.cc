@@ -17,7 +17,7 @@ namespace {
 constexpr int kRingSilenceMs = 60'000;
 constexpr std::chrono::seconds kEndLimit{20};
 
-// One operation: the blocks.
+// A script that executes the given blocks once, as a single operation.
 class BlocksOnce final : public BlockScript {
  public:
   explicit BlocksOnce(std::vector<Block> blocks) : blocks_(std::move(blocks)) {}
@@ -33,7 +33,7 @@ struct FrontEnd {
   const char* kind;
   const char* id;
 };
-// As vm_start_blocks() makes them.
+// Must match the devices that vm_start_blocks() creates.
 constexpr FrontEnd kFrontEnds[] = {
     {"vbd", "51712"}, {"vbd", "51728"}, {"vbd", "51744"}, {"vif", "0"}};
 
@@ -42,9 +42,8 @@ void ask(RingConnection& guest, LoadResult& load, MessageType type, const std::s
   ++load.requests;
   const Reply reply = guest.exchange();
   if (reply.type != type) {
-    throw BenchError("a guest was refused a request of type " +
-                     std::to_string(static_cast<std::uint32_t>(type)) + ": " +
-                     std::string(reply.body));
+    throw BenchError("guest request of type " + std::to_string(static_cast<std::uint32_t>(type)) +
+                     " failed: " + std::string(reply.body));
   }
 }
 
@@ -61,7 +60,7 @@ Reply RingGuests::reply() {
     }
     pollfd poller{toolstack_.descriptor(), POLLIN, 0};
     if (toolstack_.output_pending()) poller.events |= POLLOUT;
-    if (::poll(&poller, 1, kRingSilenceMs) == 0) throw BenchError("the daemon does not answer");
+    if (::poll(&poller, 1, kRingSilenceMs) == 0) throw BenchError("timed out waiting for a reply");
     if ((poller.revents & (POLLIN | POLLHUP | POLLERR)) != 0) toolstack_.fill();
   }
 }
@@ -102,7 +101,7 @@ void RingGuests::boot(RingConnection& guest, std::uint32_t domid, LoadResult& lo
       ask(guest, load, MessageType::kWrite, write_body(front + name, "4"));
     }
   }
-  if (watches != kGuestWatches) throw BenchError("a guest has another number of watches");
+  if (watches != kGuestWatches) throw BenchError("unexpected number of guest watches");
 }
 
 void RingGuests::start(std::uint32_t domid, LoadResult& load) {
@@ -110,7 +109,7 @@ void RingGuests::start(std::uint32_t domid, LoadResult& load) {
   ++lives_;
   std::memcpy(handle.data(), &lives_, sizeof(lives_));
   if (!machine_.create_domain(domid, handle)) {
-    throw BenchError("domain " + std::to_string(domid) + " cannot be made");
+    throw BenchError("cannot create domain " + std::to_string(domid));
   }
   play(vm_start_blocks(domid), load);
   RingConnection& guest = guests_.try_emplace(domid, machine_, domid).first->second;
@@ -126,10 +125,11 @@ void RingGuests::stop(std::uint32_t domid, LoadResult& load) {
   call(MessageType::kRelease, path_body(std::to_string(domid)));
   guests_.erase(domid);
   const std::uint32_t domids[] = {domid};
-  if (!machine_.destroy(domids)) throw BenchError("a domain is gone too early");
+  if (!machine_.destroy(domids)) throw BenchError("cannot destroy a domain: it no longer exists");
   const auto limit = std::chrono::steady_clock::now() + kEndLimit;
   while (machine_.domain(domid)) {
-    if (std::chrono::steady_clock::now() > limit) throw BenchError("a domain does not go");
+    if (std::chrono::steady_clock::now() > limit)
+      throw BenchError("timed out waiting for a domain to be destroyed");
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
     machine_.reap();
   }

@@ -1,5 +1,6 @@
 #pragma once
-// Domains of the fake machine of a server, started and stopped as a toolstack and its guests do.
+// Starts and stops domains on a server's fake Xen machine, simulating both the toolstack and the
+// guests.
 
 #include <cstdint>
 #include <map>
@@ -15,22 +16,23 @@ namespace vxs::bench {
 
 inline constexpr unsigned kGuestWatches = 10;
 
-// One toolstack: a socket of its own, one request at a time. All calls throw BenchError.
+// A toolstack with a dedicated socket connection that sends one request at a time. All methods
+// throw BenchError on failure.
 class RingGuests {
  public:
   explicit RingGuests(Server& server);
 
   [[nodiscard]] fakexen::Machine& machine() { return machine_; }
 
-  // A whole start: the domain, the toolstack's 123 requests in 6 transactions (vm_life.hh),
-  // INTRODUCE, then the guest's ten watches and the reads and writes of its four front ends. Adds
-  // the requests to `load`, and one operation.
+  // Starts a VM. Creates the domain, sends the toolstack's 123 requests in 6 transactions (see
+  // vm_lifecycle.hh) and INTRODUCE, and then sends the guest's ten watches and the reads and writes
+  // of its four frontends. Adds the requests and one operation to `load`.
   void start(std::uint32_t domid, LoadResult& load);
-  // The removal of its nodes, RELEASE, its end; returns when Xen knows it no longer. Adds
-  // to `load` likewise.
+  // Stops a VM. Removes its nodes, sends RELEASE, destroys the domain and waits until the domain no
+  // longer exists. Adds the requests and one operation to `load`.
   void stop(std::uint32_t domid, LoadResult& load);
 
-  // A started guest.
+  // Returns the ring connection of a running guest.
   [[nodiscard]] RingConnection& guest(std::uint32_t domid);
 
  private:

@@ -1,5 +1,5 @@
 #pragma once
-// The load over rings: a thread for each guest, each in a closed loop.
+// The ring load generator. It runs a closed loop for each guest in a separate thread.
 
 #include <chrono>
 #include <memory>
@@ -16,8 +16,9 @@ struct RingClient {
   std::unique_ptr<Script> script;
 };
 
-// Runs every script until `duration` has passed and it has done its part of kFewestOperations; what
-// began by then is finished. Throws BenchError when one of them does.
+// Runs each script until `duration` has elapsed and the script has completed its share of
+// kMinOperations. Operations in progress are completed. If a client throws BenchError, the
+// exception is rethrown.
 [[nodiscard]] LoadResult run_rings(std::vector<RingClient>& clients,
                                    std::chrono::nanoseconds duration);
 

@@ -68,7 +68,7 @@ class RingLoopSession final : public Session {
   ScriptFactory script_;
   unsigned guests_;
   std::unique_ptr<fakexen::Machine> machine_;
-  std::vector<RingClient> clients_;  // after machine_: they unmap through it
+  std::vector<RingClient> clients_;  // Declared after machine_, which their destructors use.
 };
 
 enum class Measured { kStart, kStop };
@@ -106,7 +106,8 @@ class RingVmSession final : public Session {
     return each([this](unsigned domid, LoadResult& load) { guests_->stop(domid, load); });
   }
 
-  // One operation for each of the VMs beside the existing ones.
+  // Runs and times `operation` for kVmsMeasured domids, starting after those of the existing
+  // guests.
   template <typename Operation>
   LoadResult each(Operation operation) {
     LoadResult load;
@@ -134,7 +135,7 @@ class RingBesideSession final : public Session {
     guests_ = std::make_unique<RingGuests>(server);
     LoadResult unused;
     for (unsigned domid = 1; domid <= existing_; ++domid) guests_->start(domid, unused);
-    // A second mapping of the middle one's ring, whose first user is silent from here on.
+    // Map the middle guest's ring a second time. Its original connection is no longer used.
     const unsigned domid = existing_ / 2;
     clients_.push_back({RingConnection(guests_->machine(), domid), script_(domid - 1)});
   }
@@ -147,7 +148,7 @@ class RingBesideSession final : public Session {
   ScriptFactory script_;
   unsigned existing_;
   std::unique_ptr<RingGuests> guests_;
-  std::vector<RingClient> clients_;  // after guests_: they unmap through its machine
+  std::vector<RingClient> clients_;  // Declared after guests_, whose machine their destructors use.
 };
 
 }  // namespace

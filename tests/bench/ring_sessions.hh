@@ -1,5 +1,5 @@
 #pragma once
-// Sessions in which guests speak over rings (the server is one with guests).
+// Sessions in which guests send requests over rings. They need a Server with guests enabled.
 
 #include <memory>
 
@@ -8,19 +8,20 @@
 
 namespace vxs::bench {
 
-// `guests` closed loops, a thread each, on nodes of their own; nothing else exists.
+// Runs `guests` closed loops, one thread each. Each guest uses separate nodes, and the store is
+// otherwise empty.
 [[nodiscard]] std::unique_ptr<Session> make_ring_loop(const ScriptFactory& script, unsigned guests);
 
-// One more VM start, as RingGuests::start() has it, beside `existing` guests that were started in
-// the same way and are idle. An operation is a start.
+// Measures RingGuests::start() on a host with `existing` idle guests that were started in the same
+// way. An operation is one VM start.
 [[nodiscard]] std::unique_ptr<Session> make_ring_vm_start(unsigned existing);
 
-// The stop of VMs that were started beside `existing` guests: removal of their nodes, RELEASE,
-// death. An operation is a stop.
+// Measures RingGuests::stop() (node removal, RELEASE and domain destruction) on a host with
+// `existing` other guests. An operation is one VM stop.
 [[nodiscard]] std::unique_ptr<Session> make_ring_vm_stop(unsigned existing);
 
-// One guest's closed loop beside `existing` - 1 idle ones. `script` works on the guest's state
-// node of its vif.
+// Runs a closed loop in one of `existing` guests while the others are idle. `script` accesses the
+// state node of that guest's vif.
 [[nodiscard]] std::unique_ptr<Session> make_ring_beside(const ScriptFactory& script,
                                                         unsigned existing);
 

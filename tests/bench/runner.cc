@@ -13,8 +13,8 @@ namespace vxs::bench {
 
 namespace {
 
-// main() blocks these, so that an interrupted run still removes its scratch
-// directories and ends its daemons.
+// Throws BenchError if SIGINT or SIGTERM is pending. main() blocks these signals, so that an
+// interrupted run still removes its scratch directories and stops its daemons.
 void stop_if_interrupted() {
   sigset_t signals;
   sigemptyset(&signals);
@@ -38,7 +38,7 @@ Field median_field(const std::vector<Measurement>& runs, Field Measurement::*fie
   return static_cast<Field>(median(std::move(values)));
 }
 
-// A daemon with its prepared workload.
+// A running daemon and the session that has been prepared on it.
 struct Subject {
   Subject(ServerKind kind, const Workload& workload, const ServerPaths& paths)
       : server(kind, paths, workload.guests), session(workload.make()) {
@@ -69,7 +69,7 @@ std::string family_of(const Workload& workload) {
   return workload.name.substr(0, workload.name.find('-'));
 }
 
-// Adds one result for each workload of `family`.
+// Appends one result for each workload in `family`.
 void run_family(const Plan& plan, std::span<const Workload> family,
                 std::vector<WorkloadResult>& results) {
   const std::size_t first = results.size();
@@ -96,7 +96,8 @@ std::vector<WorkloadResult> run_plan(const Plan& plan, std::ostream& progress) {
     const auto end = std::find_if(left.begin(), left.end(),
                                   [&](const Workload& w) { return family_of(w) != family; });
     const auto size = static_cast<std::size_t>(end - left.begin());
-    progress << "running " << family << " (" << left.size() << " workloads left)" << std::endl;
+    progress << "running " << family << " (workloads remaining: " << left.size() << ")"
+             << std::endl;
     run_family(plan, left.first(size), results);
     left = left.subspan(size);
   }

@@ -1,5 +1,5 @@
 #pragma once
-// Which runs are made, in which order, and what is concluded from them.
+// Schedules the benchmark runs and computes statistics from their results.
 
 #include <map>
 #include <optional>
@@ -15,10 +15,9 @@ namespace vxs::bench {
 struct Plan {
   std::vector<ServerKind> servers;
   std::vector<Workload> workloads;
-  unsigned pairs = 9;
-  // false: a fresh daemon for each run, alone on the machine. true: all daemons
-  // of a family of workloads live through all its pairs, and only one is loaded
-  // at a time.
+  unsigned pairs = 9;  // Runs per workload and server. Runs with the same index are compared.
+  // If false, each run starts a new daemon, and no other daemon is running. If true, the daemons of
+  // a workload family keep running for all its runs, and only one is under load at a time.
   bool all_alive = false;
   MeasureOptions measure;
   ServerPaths paths;
@@ -27,28 +26,28 @@ struct Plan {
 struct WorkloadResult {
   std::string name;
   std::string title;
-  std::map<ServerKind, std::vector<Measurement>> runs;  // one per pair, in order
+  std::map<ServerKind, std::vector<Measurement>> runs;  // One entry per pair, in order.
 
   [[nodiscard]] bool has(ServerKind server) const { return runs.contains(server); }
 };
 
-// Runs the plan: for each family of workloads (all "read-", all "watches-"),
-// `pairs` times each of them on each server in turn, starting with another
-// server each time, so that what changes on the machine meanwhile meets all
-// alike and run i of one can be set against run i of another. Progress goes to
-// `progress`. Throws BenchError.
+// Executes the plan one workload family (such as "read-" or "watches-") at a time. Each of the
+// `pairs` rounds runs every workload of the family on every server, and starts with a different
+// server. Changes in machine load therefore affect all servers equally, and runs with the same
+// index are comparable. Writes progress messages to `progress`. Throws BenchError on failure.
 [[nodiscard]] std::vector<WorkloadResult> run_plan(const Plan& plan, std::ostream& progress);
 
-// The medians of all fields, each by itself; `quiet` only if every run was.
+// Returns the median of each field, computed independently. `idle` is true only if it is true for
+// all runs.
 [[nodiscard]] Measurement median_of(const std::vector<Measurement>& runs);
 
-// The median over the pairs of `field` in `ours` divided by that in `theirs`;
-// nothing when no pair has a divisor other than 0.
+// Returns the median over i of numerators[i].*field / denominators[i].*field. Pairs with a zero
+// denominator are skipped; returns nullopt if no pair remains.
 [[nodiscard]] std::optional<double> median_ratio(const std::vector<Measurement>& ours,
                                                  const std::vector<Measurement>& theirs,
                                                  double Measurement::*field);
 
-// median_ratio() of `server` to the C daemon; nothing when either did not run.
+// Returns the median_ratio() of `server` to C xenstored, or nullopt if either was not run.
 [[nodiscard]] std::optional<double> ratio_to_c(const WorkloadResult& result, ServerKind server,
                                                double Measurement::*field);
 

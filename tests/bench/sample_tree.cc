@@ -12,13 +12,13 @@ std::string domain_path(std::uint64_t domid) { return "/local/domain/" + std::to
 std::string tail_path(std::uint64_t domid) { return domain_path(domid) + "/device/vif/0/state"; }
 
 void require_written(const Reply& reply) {
-  if (reply.type != MessageType::kWrite) throw BenchError("the daemon refused a WRITE");
+  if (reply.type != MessageType::kWrite) throw BenchError("WRITE failed");
 }
 
 }  // namespace
 
-// The nodes: the domain, ten leaves, memory and its four, control and its five,
-// device, device/vif, four devices with eight leaves each.
+// The 60 nodes are the domain path, 10 leaves under it, memory with 4 leaves, control with 5
+// leaves, device, device/vif, and 4 devices with 8 leaves each.
 std::vector<std::string> domain_leaves(std::uint64_t domid) {
   const std::string domain = domain_path(domid);
   std::vector<std::string> leaves;

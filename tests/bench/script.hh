@@ -1,6 +1,6 @@
 #pragma once
-// What one closed-loop client does: a sequence of operations, each of one or
-// more requests. The generator owns scripts and calls them from one thread.
+// The behaviour of a closed-loop client: a sequence of operations, each consisting of one or more
+// requests. The generator owns its scripts and calls them from a single thread.
 
 #include <string>
 
@@ -9,18 +9,18 @@
 namespace vxs::bench {
 
 enum class Step {
-  kContinue,  // the operation goes on
-  kRetry,     // it goes on from an earlier request, after EAGAIN
-  kDone,      // it is finished; another one may begin
+  kContinue,  // The operation has more requests.
+  kRetry,     // The operation resumes from an earlier request after EAGAIN.
+  kDone,      // The operation is complete, and another may start.
 };
 
 class Script {
  public:
   virtual ~Script() = default;
-  // Appends the next request. At the beginning of an operation it returns false
-  // (and appends nothing) when there is none left.
+  // Appends the next request to `out`. Returns false, without appending anything, if there are no
+  // more operations.
   virtual bool next_request(std::string& out) = 0;
-  // Throws BenchError for an answer the workload cannot go on from.
+  // Handles the reply to the last request. Throws BenchError if the reply is unexpected.
   virtual Step on_reply(const Reply& reply) = 0;
 };
 

@@ -19,8 +19,8 @@ namespace vxs::bench {
 namespace {
 
 constexpr int kStartLimitMs = 20'000;
-// Every domid the workloads name exists in the fake hypervisor; 4.17 gives
-// permissions of others to nobody.
+// All domids that the workloads use must exist in the fake hypervisor, because C xenstored 4.17
+// does not grant permissions to domains that do not exist.
 constexpr const char* kFakeDomains = "1-4095";
 
 constexpr std::array<std::pair<ServerKind, const char*>, 6> kNames{
@@ -28,8 +28,8 @@ constexpr std::array<std::pair<ServerKind, const char*>, 6> kNames{
      {ServerKind::kStockC, "c"},
      {ServerKind::kStockOcaml, "o"},
      {ServerKind::kVxenstored, "vxs"},
-     {ServerKind::kKept, "kept"},
-     {ServerKind::kBefore, "before"}}};
+     {ServerKind::kKept, "supervised"},
+     {ServerKind::kBefore, "baseline"}}};
 
 std::string tail_of(const std::filesystem::path& log) {
   std::string text = support::contents(log);
@@ -76,7 +76,7 @@ std::unique_ptr<Process> start(ServerKind kind, const std::filesystem::path& dir
       return std::make_unique<Process>(
           supervised_command(our_command(directory, paths, guests), paths));
     case ServerKind::kBefore: {
-      if (paths.before.empty()) throw BenchError("the server 'before' needs --before");
+      if (paths.before.empty()) throw BenchError("server 'baseline' requires --baseline");
       ServerPaths other = paths;
       other.vxenstored = paths.before;
       return start(ServerKind::kKept, directory, socket_path, other, guests);
@@ -100,14 +100,15 @@ bool answers(const std::string& socket_path) {
     });
     return true;
   } catch (const BenchError&) {
-    return false;  // not listening yet
+    return false;  // The daemon is not listening yet.
   }
 }
 
 }  // namespace
 
 ServerPaths default_server_paths() {
-  const std::filesystem::path build = std::getenv("VXS_BUILD_DIR");  // tests/support/places.c
+  // Set by tests/support/places.c.
+  const std::filesystem::path build = std::getenv("VXS_BUILD_DIR");
   const std::filesystem::path source = std::getenv("VXS_SOURCE_DIR");
   ServerPaths paths;
   paths.vxenstored = build / "daemon" / "vxenstored";
@@ -127,7 +128,8 @@ ServerKind server_kind(const std::string& name) {
   for (const auto& [kind, known] : kNames) {
     if (name == known) return kind;
   }
-  throw BenchError("unknown server '" + name + "': echo, c, o, vxs, kept and before are known");
+  throw BenchError("unknown server '" + name +
+                   "': expected echo, c, o, vxs, supervised or baseline");
 }
 
 Command vxenstored_command(const std::filesystem::path& directory, const ServerPaths& paths) {
@@ -169,10 +171,10 @@ void wait_until_ready(Process& process, const std::string& socket_path,
   const auto limit = std::chrono::steady_clock::now() + std::chrono::milliseconds(limit_ms);
   while (!answers(socket_path)) {
     if (!process.running()) {
-      throw BenchError("a daemon exited while starting; its log ends with:\n" + tail_of(log));
+      throw BenchError("the daemon exited during start-up; its log ends with:\n" + tail_of(log));
     }
     if (std::chrono::steady_clock::now() > limit) {
-      throw BenchError("a daemon does not answer; its log ends with:\n" + tail_of(log));
+      throw BenchError("timed out waiting for the daemon; its log ends with:\n" + tail_of(log));
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
@@ -199,7 +201,8 @@ std::string Server::machine_directory() const { return machine_of(directory_.pat
 
 void Server::require_alive() {
   if (!process_->running()) {
-    throw BenchError("the daemon died; its log ends with:\n" + tail_of(directory_.path() / "log"));
+    throw BenchError("the daemon exited unexpectedly; its log ends with:\n" +
+                     tail_of(directory_.path() / "log"));
   }
 }
 

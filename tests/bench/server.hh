@@ -1,6 +1,6 @@
 #pragma once
-// The daemons under comparison: each is started in a scratch directory of its
-// own and answers on a socket there.
+// Starts the daemons to be compared. Each runs in a separate scratch directory and listens on a
+// socket there.
 
 #include <filesystem>
 #include <memory>
@@ -11,29 +11,30 @@
 
 namespace vxs::bench {
 
-// kVxenstored: alone, with volatile connections; kKept: below its supervisor, with kept ones;
-// kBefore: as kKept, but of another build.
+// kVxenstored runs without a supervisor and does not preserve connections. kSupervised runs under
+// vxenstored-supervise and preserves them. kBaseline is like kSupervised, but uses the binary of
+// another build.
 enum class ServerKind { kEcho, kStockC, kStockOcaml, kVxenstored, kKept, kBefore };
 
-// Where the programs are; the defaults are those of this build.
+// Locations of the programs. default_server_paths() returns those of the current build.
 struct ServerPaths {
   std::filesystem::path vxenstored;
-  std::filesystem::path before;            // the vxenstored of kBefore
+  std::filesystem::path before;            // The vxenstored binary for kBaseline.
   std::filesystem::path run_stock;         // tests/fakexen/run-stock
   std::filesystem::path fakexen;           // libfakexen.so
-  std::vector<std::string> extra_options;  // for vxenstored, after the usual ones
+  std::vector<std::string> extra_options;  // Appended to vxenstored's command line.
 };
 [[nodiscard]] ServerPaths default_server_paths();
 
 [[nodiscard]] std::string server_name(ServerKind kind);
-// Throws BenchError for a name that is none of echo, c, o, vxs, kept, before.
+// Throws BenchError unless `name` is echo, c, o, vxs, supervised or baseline.
 [[nodiscard]] ServerKind server_kind(const std::string& name);
 
 class Server {
  public:
-  // Starts the daemon and waits until it answers a request; throws BenchError,
-  // with the end of its log, when it does not within 20 s. With `guests` it
-  // stands behind the fake Xen library, whose machine has dom0 alone at first.
+  // Starts the daemon and waits until it replies to a request. If it does not within 20 s, throws
+  // BenchError with the end of its log. If `guests` is set, the daemon uses the fake Xen library,
+  // whose machine initially has only dom0.
   Server(ServerKind kind, const ServerPaths& paths, bool guests = false);
   ~Server();
   Server(const Server&) = delete;
@@ -43,34 +44,35 @@ class Server {
   [[nodiscard]] bool is_supervised() const {
     return kind_ == ServerKind::kKept || kind_ == ServerKind::kBefore;
   }
-  // The daemon's, whoever supervises it.
+  // Returns the PID of the daemon itself, not that of its supervisor.
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] const std::string& socket_path() const { return socket_path_; }
-  // The fake machine of a server with guests (FAKEXEN_DIR).
+  // Returns the directory of the fake Xen machine (FAKEXEN_DIR), if guests are enabled.
   [[nodiscard]] std::string machine_directory() const;
-  // Throws BenchError when the daemon has died.
+  // Throws BenchError if the daemon has exited.
   void require_alive();
 
  private:
   ServerKind kind_;
   ScratchDirectory directory_;
   std::string socket_path_;
-  std::unique_ptr<Process> process_;  // after directory_: dies before it goes
+  // Declared after directory_, so that it is killed before the directory is removed.
+  std::unique_ptr<Process> process_;
   pid_t pid_ = -1;
 };
 
-// vxenstored's command line for a run: everything lies below `directory`.
+// Returns the command that runs vxenstored with all its files under `directory`.
 [[nodiscard]] Command vxenstored_command(const std::filesystem::path& directory,
                                          const ServerPaths& paths);
 
-// The same command below a supervisor, which is told to end when we die: one that is killed leaves
-// a daemon that starts another.
+// Wraps `daemon` in vxenstored-supervise. The parent-death signal is SIGTERM, because after SIGKILL
+// the daemon would survive and start a new supervisor.
 [[nodiscard]] Command supervised_command(Command daemon, const ServerPaths& paths);
-// The daemon of a supervisor; -1 while there is none.
+// Returns the PID of the supervisor's daemon, or -1 if no daemon is running.
 [[nodiscard]] pid_t daemon_of(pid_t supervisor);
 
-// Waits until a DIRECTORY of / is answered at `socket_path`; throws BenchError
-// with the end of `log` when the process dies or does not answer in time.
+// Waits until a DIRECTORY request for / gets a reply on `socket_path`. Throws BenchError with the
+// end of `log` if the process exits or the timeout expires.
 void wait_until_ready(Process& process, const std::string& socket_path,
                       const std::filesystem::path& log, int limit_ms);
 

@@ -12,7 +12,7 @@ namespace {
 constexpr unsigned kReads = 3;
 constexpr const char* kGuestPath = "device/vif/0/state";
 
-// Values of a constant length, so that the work per operation is the same.
+// Returns a value of constant length, so that every operation does the same amount of work.
 std::string value_of(std::uint64_t counter) {
   return std::to_string(10'000'000 + counter % 10'000'000);
 }
@@ -22,7 +22,7 @@ BlockRequest write_of(const std::string& path, std::uint64_t counter) {
   return {MessageType::kWrite, write_body(path, value_of(counter))};
 }
 
-// READ and WRITE skip BlockScript: the client should cost as little as it can.
+// The READ and WRITE scripts do not use BlockScript, to minimise the client's overhead.
 class ReadScript final : public Script {
  public:
   explicit ReadScript(const std::string& path) {
@@ -33,7 +33,7 @@ class ReadScript final : public Script {
     return true;
   }
   Step on_reply(const Reply& reply) override {
-    if (reply.type != MessageType::kRead) throw BenchError("a READ was refused");
+    if (reply.type != MessageType::kRead) throw BenchError("READ failed");
     return Step::kDone;
   }
 
@@ -49,7 +49,7 @@ class WriteScript final : public Script {
     return true;
   }
   Step on_reply(const Reply& reply) override {
-    if (reply.type != MessageType::kWrite) throw BenchError("a WRITE was refused");
+    if (reply.type != MessageType::kWrite) throw BenchError("WRITE failed");
     return Step::kDone;
   }
 

@@ -1,7 +1,6 @@
 #pragma once
-// The READ, WRITE and transaction clients. Each client works below a domain
-// directory of its own, except in the sibling workload, where all create nodes
-// under one parent.
+// Scripts for the READ, WRITE and transaction workloads. Each client uses a separate domain path,
+// except in the sibling workload, where all clients create nodes under the same parent.
 
 #include <cstdint>
 #include <memory>
@@ -12,25 +11,25 @@
 
 namespace vxs::bench {
 
-// The node of client `index` that its requests are about; `part` 0..2.
+// Returns the path of one of the three nodes that client `index` accesses. `node_index` is 0 to 2.
 [[nodiscard]] std::string client_path(unsigned index, unsigned part);
-// The parent of all siblings.
+// Returns the common parent of the sibling nodes.
 [[nodiscard]] std::string siblings_parent();
-// The sibling that client `index` keeps.
+// Returns the path of the permanent sibling node of client `index`.
 [[nodiscard]] std::string sibling_path(unsigned index);
 
-// One operation = one READ of an existing node.
+// Each operation is a READ of an existing node.
 [[nodiscard]] std::unique_ptr<Script> make_read_script(unsigned index);
-// One operation = one WRITE of an existing node, each time another value.
+// Each operation is a WRITE of a new value to an existing node.
 [[nodiscard]] std::unique_ptr<Script> make_write_script(unsigned index);
-// The same on a node that every guest started by RingGuests has, by its path relative to the guest.
+// Like the above, but with the relative path of a node that every guest started by RingGuests has.
 [[nodiscard]] std::unique_ptr<Script> make_guest_read_script(unsigned index);
 [[nodiscard]] std::unique_ptr<Script> make_guest_write_script(unsigned index);
-// One operation = start, 3 READs, 3 WRITEs of the same nodes, commit.
+// Each operation is a transaction that reads three nodes and then writes them.
 [[nodiscard]] std::unique_ptr<Script> make_disjoint_transaction_script(unsigned index);
-// One operation = start, 3 READs of the sibling kept, WRITE of that one, WRITE
-// of a new one, RM of the one made by the operation before, commit. So the
-// parent's size stays the same while its children change all the time.
+// Each operation is a transaction that reads the client's permanent sibling three times, writes it,
+// creates a new sibling and removes the one created by the previous operation. The parent's
+// children change constantly, but their number stays the same.
 [[nodiscard]] std::unique_ptr<Script> make_sibling_transaction_script(unsigned index);
 
 }  // namespace vxs::bench

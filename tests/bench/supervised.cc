@@ -37,7 +37,8 @@ Supervised::~Supervised() { end(); }
 
 void Supervised::start() {
   Command command = supervised_command(vxenstored_command(directory_.path(), paths_), paths_);
-  command.arguments.insert(command.arguments.end(), {"--log-level", "debug"});  // start-up timings
+  // The start-up timings are logged at debug level.
+  command.arguments.insert(command.arguments.end(), {"--log-level", "debug"});
   if (guests_) {
     std::replace(command.arguments.begin(), command.arguments.end(), std::string("off"),
                  std::string("on"));
@@ -74,8 +75,9 @@ pid_t Supervised::wait_for_daemon() const {
   const auto limit = Clock::now() + std::chrono::milliseconds(kRestartLimitMs);
   for (;;) {
     if (const auto pid = daemon()) return *pid;
-    if (!process_->running()) throw BenchError("the supervisor ended:\n" + log());
-    if (Clock::now() > limit) throw BenchError("there is no daemon:\n" + log());
+    if (!process_->running()) throw BenchError("the supervisor exited:\n" + log());
+    if (Clock::now() > limit)
+      throw BenchError("timed out waiting for the daemon to start:\n" + log());
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
 }
@@ -83,7 +85,7 @@ pid_t Supervised::wait_for_daemon() const {
 Clock::time_point Supervised::kill_daemon(int& pidfd) {
   const pid_t pid = wait_for_daemon();
   pidfd = static_cast<int>(::syscall(SYS_pidfd_open, pid, 0));
-  if (pidfd < 0) throw BenchError("the daemon cannot be watched");
+  if (pidfd < 0) throw BenchError("cannot open a pidfd for the daemon");
   const auto now = Clock::now();
   ::syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, nullptr, 0);
   return now;

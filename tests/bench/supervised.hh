@@ -1,5 +1,6 @@
 #pragma once
-// vxenstored below its supervisor, to be killed, with guests of a fake machine.
+// Runs vxenstored under its supervisor for the restart and live update benchmarks, optionally with
+// guests on a fake Xen machine.
 
 #include <chrono>
 #include <filesystem>
@@ -12,17 +13,17 @@
 
 namespace vxs::bench {
 
-// What comes after `words` in the last line of `log` that has them, up to the line's end or `end`;
-// "?" if none has.
+// Returns the text after the last occurrence of `prefix` in `log`, up to `end` or the end of the
+// line. Returns "?" if `prefix` does not occur.
 [[nodiscard]] std::string last_after(const std::string& log, std::string_view words,
                                      std::string_view end);
 
 class Supervised {
  public:
-  // Starts both and waits until they answer; throws BenchError. `guests`: behind the fake Xen
-  // library, whose machine has dom0 alone at first.
+  // Starts the supervisor and waits until the daemon replies. Throws BenchError on failure. If
+  // `guests` is set, the daemon uses the fake Xen library, whose machine initially has only dom0.
   Supervised(const ServerPaths& paths, bool guests);
-  // An orderly end, of whatever is left of it.
+  // Shuts down cleanly, then kills any remaining processes that use the scratch directory.
   ~Supervised();
   Supervised(const Supervised&) = delete;
   Supervised& operator=(const Supervised&) = delete;
@@ -30,18 +31,19 @@ class Supervised {
   [[nodiscard]] std::string socket_path() const { return directory_.path() / "run" / "socket"; }
   [[nodiscard]] std::string machine_directory() const { return directory_.path() / "machine"; }
   [[nodiscard]] pid_t supervisor() const { return process_->pid(); }
-  // The daemon that runs now; nothing while there is none.
+  // Returns the PID of the current daemon, or nullopt if no daemon is running.
   [[nodiscard]] std::optional<pid_t> daemon() const;
-  // The same, waited for; throws BenchError.
+  // Waits until a daemon is running and returns its PID. Throws BenchError on failure.
   [[nodiscard]] pid_t wait_for_daemon() const;
 
-  // kill -9 of the daemon; when it was sent. `pidfd`: readable when the process is gone; to be
-  // closed.
+  // Sends SIGKILL to the daemon and returns the time at which it was sent. Sets `pidfd` to a
+  // descriptor that becomes readable when the daemon has exited. The caller must close it.
   std::chrono::steady_clock::time_point kill_daemon(int& pidfd);
-  // SIGTERM, which writes a checkpoint, and another supervisor.
+  // Stops the supervisor with SIGTERM, which makes the daemon write a checkpoint, and starts a new
+  // one.
   void start_anew();
 
-  // What both said so far.
+  // Returns the combined log of the supervisor and its daemons.
   [[nodiscard]] std::string log() const;
 
  private:

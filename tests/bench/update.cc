@@ -1,6 +1,8 @@
-// Updates the daemon below its supervisor to itself again and again, with many guests, and times
-// how long clients that ask all the time wait: one of the socket, and a guest. Prints where the
-// time goes. Exit 0; 1 when --limit-ms was exceeded; 2 on a failure.
+// Repeatedly live-updates a supervised daemon with many guests to the same binary. Measures the
+// longest latency seen by a socket client and a guest that send requests continuously, and prints a
+// breakdown of the time.
+//
+// Exit status: 0 on success, 1 if --limit-ms was exceeded, 2 on error.
 
 #include <fmt/format.h>
 #include <poll.h>
@@ -36,15 +38,15 @@ constexpr int kSettleMs = 300;
 constexpr int kQuietLimitMs = 60'000;
 constexpr std::chrono::milliseconds kBefore{300};
 constexpr std::chrono::milliseconds kAfter{700};
-// From an answer to the next request: longer, and the daemon would be free; none, and two cores
-// would be busy with us.
+// Delay between a reply and the next request. A longer delay would leave the daemon idle; without a
+// delay, the probes would occupy two CPUs.
 constexpr std::chrono::microseconds kBetween{200};
 constexpr std::size_t kShownLog = 6000;
 
 struct Options {
   std::uint32_t domains = 1000;
   unsigned runs = 7;
-  double limit_ms = 0;  // 0: none
+  double limit_ms = 0;  // 0 means no limit.
   ServerPaths paths = default_server_paths();
 };
 
@@ -58,16 +60,16 @@ Reply ask(Connection& client, MessageType type, std::string_view body) {
   for (;;) {
     if (auto reply = client.next()) return *reply;
     pollfd polled{client.descriptor(), POLLIN, 0};
-    if (::poll(&polled, 1, kAnswerLimitMs) <= 0) throw BenchError("no answer");
+    if (::poll(&polled, 1, kAnswerLimitMs) <= 0) throw BenchError("timed out waiting for a reply");
     client.fill();
   }
 }
 
-// Asks all the time, and keeps the longest wait.
+// Sends requests continuously from a background thread and records the maximum latency.
 class Asker {
  public:
   explicit Asker(std::function<void()> one) : thread_([this, one = std::move(one)] { run(one); }) {}
-  // Of all its life; throws BenchError.
+  // Stops the thread and returns the maximum latency. Throws BenchError if a request failed.
   double longest_ms() {
     stop_ = true;
     thread_.join();
@@ -97,16 +99,16 @@ class Asker {
   std::atomic<bool> stop_ = false;
   Clock::duration longest_{};
   std::string problem_;
-  std::thread thread_;  // last: it uses the others
+  std::thread thread_;  // Declared last, because the thread uses the other members.
 };
 
 struct Run {
   double client_ms = 0;
   double guest_ms = 0;
-  double waited_ms = 0;   // the new program, for a processor that others had
-  std::string daemon_ms;  // from the end of serving to its beginning, as the daemons say
-  std::string stopping;   // the old one's part of it
-  std::string steps;      // the new one's
+  double waited_ms = 0;   // Time that the new daemon spent waiting for a CPU.
+  std::string daemon_ms;  // Duration of the pause in service, according to the log.
+  std::string stopping;   // The part of daemon_ms that the old daemon took to stop.
+  std::string steps;      // Start-up timings of the new daemon.
 };
 
 class Host {
@@ -137,13 +139,13 @@ class Host {
       Asker client([this] {
         if (ask(*client_, MessageType::kRead, path_body("/local/domain/1/name")).body !=
             "value-1") {
-          throw BenchError("a wrong answer");
+          throw BenchError("unexpected reply");
         }
       });
       Asker guest([this] {
         RingConnection& ring = guests_[guests_.size() / 2];
         append_request(ring.output(), MessageType::kRead, 0, {path_body("memory/target")});
-        if (ring.exchange().type != MessageType::kRead) throw BenchError("a guest is refused");
+        if (ring.exchange().type != MessageType::kRead) throw BenchError("guest READ failed");
       });
       std::this_thread::sleep_for(kBefore);
       control({"-f", options_.paths.vxenstored});
@@ -153,7 +155,7 @@ class Host {
       run.guest_ms = guest.longest_ms();
     }
     const pid_t now = supervised_.wait_for_daemon();
-    if (now == before) throw BenchError("it is the same process");
+    if (now == before) throw BenchError("the live update did not replace the daemon");
     run.waited_ms = waited_for_processor_ms(now);
     const std::string log = supervised_.log();
     run.daemon_ms = last_after(log, "clients waited ", " ms");
@@ -174,7 +176,7 @@ class Host {
   Supervised supervised_;
   Connection toolstack_;
   std::optional<vxs::fakexen::Machine> machine_;
-  std::vector<RingConnection> guests_;  // after machine_: they unmap through it
+  std::vector<RingConnection> guests_;  // Declared after machine_, which their destructors use.
   std::optional<Connection> client_;
 };
 
@@ -193,14 +195,14 @@ int measure(const Options& options) {
     guests.push_back(run.guest_ms);
     own.push_back(std::max(run.client_ms, run.guest_ms) - run.waited_ms);
     fmt::print(
-        "{} domains: longest wait of a client {:.1f} ms, of a guest {:.1f}; the daemon says {} ms, "
-        "of which the old one took {}; the new one {}\n",
+        "{} domains: max latency {:.1f} ms (socket), {:.1f} ms (guest); logged pause {} ms, "
+        "old daemon stopped in {} ms; new daemon's wall/CPU ms per step: {}\n",
         options.domains, run.client_ms, run.guest_ms, run.daemon_ms, run.stopping, run.steps);
     (void)std::fflush(stdout);
   }
-  print("a client's longest wait", clients);
-  print("a guest's longest wait", guests);
-  print("the longer of both, with a processor", own);
+  print("max socket latency", clients);
+  print("max guest latency", guests);
+  print("max of both, excluding CPU wait", own);
   std::sort(own.begin(), own.end());
   if (options.limit_ms <= 0 || own[own.size() / 2] <= options.limit_ms) return 0;
   fmt::print("EXCEEDED: the limit is {:.1f} ms\n", options.limit_ms);
@@ -210,15 +212,16 @@ int measure(const Options& options) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Times the pause of a live update of vxenstored to itself, as clients see it");
+  CLI::App app("Measure the pause that clients see during a live update of vxenstored");
   Options options;
-  app.add_option("--domains", options.domains, "introduced domains of 60 nodes each")
+  app.add_option("--domains", options.domains, "Introduce this many domains of 60 nodes each")
       ->check(CLI::Range(2U, 4000U));
-  app.add_option("--runs", options.runs, "updates")->check(CLI::Range(1, 10'000));
+  app.add_option("--runs", options.runs, "Measure this many updates")->check(CLI::Range(1, 10'000));
   app.add_option("--limit-ms", options.limit_ms,
-                 "exit 1 when a median takes longer, without waiting for a processor");
-  app.add_option("--vxenstored", options.paths.vxenstored, "the daemon under test");
-  app.add_option("--vxenstored-option", options.paths.extra_options, "one more option for it");
+                 "Exit with 1 if the median, excluding time spent waiting for a CPU, exceeds this");
+  app.add_option("--vxenstored", options.paths.vxenstored, "Use this vxenstored binary");
+  app.add_option("--vxenstored-option", options.paths.extra_options,
+                 "Pass an additional option to vxenstored");
   try {
     app.parse(argc, argv);
     return measure(options);

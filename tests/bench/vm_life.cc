@@ -17,7 +17,7 @@ struct Device {
 constexpr std::array<Device, 4> kDevices{
     {{"vbd", "51712"}, {"vbd", "51728"}, {"vbd", "51744"}, {"vif", "0"}}};
 
-// All paths that belong to one VM.
+// Builds the paths that belong to one VM.
 class VmPaths {
  public:
   explicit VmPaths(unsigned domid)

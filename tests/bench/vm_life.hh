@@ -1,7 +1,7 @@
 #pragma once
-// What a toolstack writes to start and to stop one VM: 3 vbd and 1 vif, in the
-// manner of xapi's toolstack. A start is 123 requests on the wire in 6
-// transactions, START and END included.
+// The requests that a toolstack sends to start and stop a VM with three vbds and one vif, modelled
+// on xapi. A start takes 123 requests in 6 transactions, including TRANSACTION_START and
+// TRANSACTION_END.
 
 #include <cstddef>
 #include <vector>
@@ -12,12 +12,12 @@ namespace vxs::bench {
 
 inline constexpr std::size_t kVmStartRequests = 123;
 
-// (1) one transaction making the domain's directories, (2) one of 6 writes
-// below the domain, (3) one for each device.
+// Returns one transaction that creates the domain's directories, one with six writes under the
+// domain path, and one for each device.
 [[nodiscard]] std::vector<Block> vm_start_blocks(unsigned domid);
 
-// One transaction asking for the shutdown, then the removal of devices and
-// directories outside any transaction.
+// Returns a transaction that requests the shutdown, followed by a non-transactional block that
+// removes the devices and directories.
 [[nodiscard]] std::vector<Block> vm_stop_blocks(unsigned domid);
 
 }  // namespace vxs::bench

@@ -18,10 +18,10 @@ using BlocksOf = std::function<std::vector<Block>(unsigned domid)>;
 constexpr unsigned kFirstDomid = 1;
 constexpr unsigned kStartsMeasured = 10;
 constexpr unsigned kRounds = 3;
-// Far more than any run lasts: these scripts come to an end by themselves.
+// Effectively unlimited. These scripts stop when they run out of VMs.
 constexpr std::chrono::hours kUntilDone{1};
 
-// Plays the blocks of the domids [next, end), one domid per operation.
+// Executes the blocks for domids [begin, end), one domid per operation.
 class VmScript final : public BlockScript {
  public:
   VmScript(BlocksOf blocks, unsigned begin, unsigned end)
@@ -39,8 +39,8 @@ class VmScript final : public BlockScript {
   unsigned end_;
 };
 
-// The requests of all blocks of [begin, end), outside any transaction and
-// pipelined: only for what is not measured.
+// Sends the requests for domids [begin, end) pipelined and without transactions. Only for setup and
+// clean-up, which are not measured.
 void play_unmeasured(Server& server, const BlocksOf& blocks_of, unsigned begin, unsigned end) {
   Connection connection(server.socket_path());
   std::vector<BlockRequest> pending;

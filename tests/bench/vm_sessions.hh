@@ -1,5 +1,5 @@
 #pragma once
-// Sessions that start and stop VMs over sockets, without rings.
+// Sessions that start and stop VMs using only socket connections, without guest rings.
 
 #include <memory>
 
@@ -7,12 +7,12 @@
 
 namespace vxs::bench {
 
-// One client starts ten VMs, one after the other, beside `existing` others;
-// they are removed again, unmeasured. An operation is one VM start.
+// One client starts ten VMs sequentially on a host with `existing` other VMs. The ten VMs are then
+// removed, which is not measured. An operation is one VM start.
 [[nodiscard]] std::unique_ptr<Session> make_vm_start(unsigned existing);
 
-// `vms` VMs are started at once, a connection each, retrying on EAGAIN, and
-// then stopped at once. An operation is one start and one stop.
+// Starts `vms` VMs concurrently, each on a separate connection and with retries on EAGAIN, and then
+// stops them concurrently. An operation is one start plus one stop.
 [[nodiscard]] std::unique_ptr<Session> make_parallel_start(unsigned vms);
 
 }  // namespace vxs::bench

@@ -1,7 +1,7 @@
 #pragma once
-// The few pieces of the wire protocol a load generator needs (conformance A5,
-// B): building requests and naming replies. Kept apart from protocol/ so that
-// a mistake there cannot measure itself.
+// The subset of the Xenstore wire protocol that the load generator needs (conformance A5, B). It is
+// deliberately independent of protocol/, so that a bug there cannot affect both the daemon and the
+// benchmark.
 
 #include <cstdint>
 #include <initializer_list>
@@ -28,7 +28,7 @@ enum class MessageType : std::uint32_t {
   kError = 16,
 };
 
-// Four native-endian 32-bit words: type, request id, transaction id, length.
+// The message header: four 32-bit fields in native byte order.
 struct Header {
   std::uint32_t type = 0;
   std::uint32_t request_id = 0;
@@ -38,30 +38,31 @@ struct Header {
 inline constexpr std::size_t kHeaderSize = sizeof(Header);
 inline constexpr std::uint32_t kMaxPayload = 4096;
 
-// A reply or an event; `body` points into the connection's input buffer and is
-// valid until that connection is touched again.
+// A reply or watch event. `body` points into the connection's input buffer and is valid until the
+// next call on that connection.
 struct Reply {
   MessageType type = MessageType::kError;
   std::uint32_t transaction = 0;
   std::string_view body;
 
-  // True for an ERROR with this name, such as "EAGAIN".
+  // Returns true if this is an ERROR reply with the given name, such as "EAGAIN".
   [[nodiscard]] bool is_error(std::string_view name) const;
 };
 
-// Appends one request to `out`; each part is copied as it is, so a caller
-// writes the NULs the message wants.
+// Appends a request to `out`. The parts are concatenated verbatim, so the caller must include any
+// NUL terminators.
 void append_request(std::string& out, MessageType type, std::uint32_t transaction,
                     std::initializer_list<std::string_view> parts);
 
-// Appends a header and `body`, for the echo server's replies.
+// Appends `header` and `body` to `out`. The echo server uses this for its replies.
 void append_message(std::string& out, const Header& header, std::string_view body);
 
-// Path and terminating NUL as one body.
+// Returns `path` with a terminating NUL.
 [[nodiscard]] std::string path_body(std::string_view path);
-// Path, NUL, value: the body of WRITE, and of WATCH with the token's NUL added.
+// Returns the body of a WRITE: the path, a NUL and the value. A WATCH has the same format, with a
+// NUL-terminated token as the value.
 [[nodiscard]] std::string write_body(std::string_view path, std::string_view value);
-// Path, NUL, then each permission with its NUL: the body of SET_PERMS.
+// Returns the body of a SET_PERMS: the path and the permission entries, each NUL-terminated.
 [[nodiscard]] std::string perms_body(std::string_view path, std::span<const std::string> entries);
 
 }  // namespace vxs::bench

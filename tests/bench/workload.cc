@@ -10,7 +10,8 @@ namespace vxs::bench {
 namespace {
 
 constexpr unsigned kParallelVms = 300;
-constexpr unsigned kFewerGuests = 300;  // ctest's in the place of 1,000, which take a while to start
+// ctest uses this count, because starting 1,000 guests is slow.
+constexpr unsigned kFewerGuests = 300;
 
 std::string clients_text(unsigned clients) {
   return std::to_string(clients) + (clients == 1 ? " client" : " clients");
@@ -46,13 +47,13 @@ void add_ring_workloads(std::vector<Workload>& all) {
   }
   for (const unsigned n : {10U, kFewerGuests, 1'000U}) {
     all.push_back(ring("scale-start-" + std::to_string(n),
-                       "VM start with its guest beside " + std::to_string(n) + " guests",
+                       "VM start and boot, " + std::to_string(n) + " other guests",
                        [n] { return make_ring_vm_start(n); }));
     all.back().by_default = n != kFewerGuests;
   }
   for (const unsigned n : {10U, 1'000U}) {
     all.push_back(ring("scale-stop-" + std::to_string(n),
-                       "VM stop with its guest beside " + std::to_string(n) + " guests",
+                       "VM stop, " + std::to_string(n) + " other guests",
                        [n] { return make_ring_vm_stop(n); }));
   }
   for (const Request& request : requests) {
@@ -85,14 +86,14 @@ std::vector<Workload> all_workloads() {
                             {make_sibling_transaction_script, 8, 0}));
   for (const unsigned n : {0U, 1'000U, 10'000U}) {
     all.push_back(closed_loop("watches-" + std::to_string(n),
-                              "WRITE beside " + std::to_string(n) + " watches", n != 1'000,
+                              "WRITE with " + std::to_string(n) + " watches", n != 1'000,
                               {make_write_script, 1, n}));
   }
   for (const unsigned n : {10U, 100U, 1'000U}) {
-    all.push_back({"vm-" + std::to_string(n), "VM start beside " + std::to_string(n) + " domains",
+    all.push_back({"vm-" + std::to_string(n), "VM start, " + std::to_string(n) + " other domains",
                    n == 10, true, false, [n] { return make_vm_start(n); }});
   }
-  all.push_back({"parallel-start", std::to_string(kParallelVms) + " VMs at once, start and stop",
+  all.push_back({"parallel-start", std::to_string(kParallelVms) + " concurrent VM starts and stops",
                  false, false, false, [] { return make_parallel_start(kParallelVms); }});
   add_ring_workloads(all);
   return all;

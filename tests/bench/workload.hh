@@ -1,5 +1,5 @@
 #pragma once
-// The workloads: what is built first, what is measured, on one server.
+// Workload definitions. A workload specifies how to set up a server and what to measure on it.
 
 #include <chrono>
 #include <cstdint>
@@ -15,14 +15,14 @@ namespace vxs::bench {
 struct MeasureOptions {
   std::chrono::milliseconds warm_up{100};
   std::chrono::milliseconds duration{500};
-  std::chrono::seconds patience{600};  // for the parallel-start workload
-  // How long vxenstored has to be idle before its CPU time is read: its history
-  // thread may sit on changes for up to a second before it writes a pack.
+  std::chrono::seconds patience{600};  // Applies to the vm-* and parallel-start workloads.
+  // How long vxenstored must be idle before its CPU time is read. Its history thread may buffer
+  // changes for up to a second before it writes a pack.
   std::chrono::milliseconds settle{1100};
 };
 
-// One run of one workload on one server. Latencies in µs, CPU in µs per
-// operation; an operation is a request, a committed transaction or a VM.
+// The result of one run of a workload on a server. Latencies are in µs, and CPU times are in µs per
+// operation. An operation is a request, a committed transaction, or a VM start or stop.
 struct Measurement {
   std::uint64_t operations = 0;
   std::uint64_t requests = 0;
@@ -33,10 +33,10 @@ struct Measurement {
   double p99_us = 0;
   double main_cpu_us = 0;
   double all_cpu_us = 0;
-  bool quiet = true;  // false: the daemon was still busy 5 s after the load
+  bool quiet = true;  // False if the daemon was still busy 5 s after the load ended.
 };
 
-// A workload on one server: prepare() once, then measure() any number of times.
+// An instance of a workload on one server. Call prepare() once, then measure() any number of times.
 class Session {
  public:
   virtual ~Session() = default;
@@ -45,15 +45,15 @@ class Session {
 };
 
 struct Workload {
-  std::string name;        // for --workloads and --json: "write-16"
-  std::string title;       // for tables: "WRITE, 16 clients"
-  bool quick = false;      // part of --quick
-  bool by_default = true;  // false: only when named
-  bool guests = false;     // the server is to have rings; the echo server has none
+  std::string name;        // Used by --workloads and --json, e.g. "write-16".
+  std::string title;       // Used in tables, e.g. "WRITE, 16 clients".
+  bool quick = false;      // Whether --quick includes this workload.
+  bool by_default = true;  // If false, the workload runs only when it is selected explicitly.
+  bool guests = false;     // Whether the workload needs rings, which the echo server lacks.
   std::function<std::unique_ptr<Session>()> make = nullptr;
 };
 
-// All workloads, in the order of the tables.
+// Returns all workloads in the order in which they are reported.
 [[nodiscard]] std::vector<Workload> all_workloads();
 
 }  // namespace vxs::bench
