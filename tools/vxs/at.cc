@@ -1,4 +1,4 @@
-// vxs at
+// `vxs at`: reads a node or lists a subtree at a given revision.
 #include <vector>
 
 #include "protocol/escape.hh"
@@ -26,7 +26,7 @@ class At {
     return {};
   }
 
-  /// The nodes below `path`, indented as xenstore-ls does.
+  /// Prints the descendants of `path`, indented in the style of xenstore-ls.
   reader::ReadResult<void> list(const std::string& path, const reader::HistoryNode& node) {
     if (const auto done = push_children(path, node, 0); !done) return done;
     while (!stack_.empty() && context_.out.open()) {

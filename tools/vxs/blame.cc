@@ -1,4 +1,4 @@
-// vxs blame
+// `vxs blame`: shows the commits that last changed the value and the permissions of each node.
 #include "store/history_reader/blame.hh"
 
 #include <fmt/format.h>

@@ -1,4 +1,4 @@
-// One function per subcommand; each returns the exit code of vxs.
+// Entry points of the vxs subcommands. Each returns the process exit code (exit_code.hh).
 #pragma once
 
 #include "tools/vxs/context.hh"
@@ -33,7 +33,7 @@ int run(Context& context, const WatchesOptions& options);
 int run(Context& context, const ReportOptions& options);
 int run(Context& context, const WebOptions& options);
 
-/// `vxs diff --starts`.
+/// Implements `vxs diff --starts`.
 int diff_starts(Context& context, const DiffOptions& options);
 
 }  // namespace vxs::tools

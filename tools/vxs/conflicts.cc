@@ -1,4 +1,4 @@
-// vxs conflicts
+// `vxs conflicts`: lists failed transactions and the changes that they conflicted with.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -15,7 +15,7 @@
 namespace vxs::tools {
 namespace {
 
-/// The failed transactions history keeps, newest first. Errors: kUnreadable.
+/// Returns the failed transactions in the history, newest first. Errors: kUnreadable.
 reader::ReadResult<std::vector<reader::HistoryCommit>> failed_transactions(
     const reader::Repository& repository) {
   const auto refs = repository.refs("refs/conflicts/");
@@ -42,7 +42,8 @@ bool matches(const reader::HistoryCommit& commit, const Since& since,
   return cause && cause->domid == vm->domid;
 }
 
-/// What the commit that stood in the way did; "" if that is not known any more.
+/// Returns the subject of the conflicting change, or "" if the change is unknown or no longer in
+/// the history.
 reader::ReadResult<std::string> subject_of(const reader::Repository& repository,
                                            const reader::ConflictCause& cause) {
   if (!cause.seq) return std::string();

@@ -49,9 +49,11 @@ reader::ReadResult<reader::Repository> open_history(const Context& context) {
   if (const auto done = bring_up_to_date(location->history_dir); !done) {
     print_error("warning: recent changes may be missing: " + done.error());
   }
-  // A walk over 100,000 commits must not hash every object again; `vxs fsck` does.
+  // Rehashing every object is too slow for a walk over 100,000 commits. `vxs fsck` verifies the
+  // hashes.
   git_libgit2_opts(GIT_OPT_ENABLE_STRICT_HASH_VERIFICATION, 0);
-  // Commits that follow each other share nearly all nodes. libgit2 caches no blobs by default.
+  // Consecutive commits share nearly all their objects, but libgit2 does not cache blobs by
+  // default.
   constexpr std::size_t kLargestKept = 16 << 10;
   constexpr ssize_t kKept = 32 << 20;
   git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_BLOB, kLargestKept);
@@ -129,7 +131,7 @@ reader::ReadResult<Place> find_place(const reader::Repository& repository,
     if (!path) return tl::make_unexpected(path.error());
     return Place{.path = *std::move(path)};
   }
-  // The colon of "web1@22:35" is the time's.
+  // In "web1@22:35" the colon belongs to the time and does not start a path.
   const std::string_view rest = text.substr(colon + 1);
   const bool is_time = !rest.empty() && text.find('@') < colon &&
                        rest.find_first_not_of("0123456789.") == std::string_view::npos;

@@ -1,4 +1,5 @@
-// What every subcommand is given, and the small things they share.
+// The context that is passed to every subcommand, and shared helpers for opening the history,
+// resolving revision, VM and path arguments, and reporting errors.
 #pragma once
 
 #include <cstdint>
@@ -19,69 +20,74 @@ namespace vxs::tools {
 
 namespace reader = store::reader;
 
+/// The global options and the output stream. Both must outlive the context.
 struct Context {
   const CommonOptions& common;
   Output& out;
   [[nodiscard]] bool json() const noexcept { return common.json; }
 };
 
-/// Where a daemon with these options keeps things.
+/// The daemon's paths and the settings that vxs needs from its configuration.
 struct Location {
   std::string state_dir, history_dir, journal_dir, run_dir, socket;
-  std::uint64_t history_bytes = 0;  ///< that the history may take; 0: any amount
+  std::uint64_t history_bytes = 0;  ///< Size limit of the history; 0 means unlimited.
   DomId store_domid = 0, control_domid = 0;
 };
-/// Resolves --state-dir, --config and --repository as the daemon does. Errors: kUsage (a bad
-/// configuration file).
+/// Resolves --state-dir, --config and --repository in the same way as the daemon. Errors: kUsage
+/// (invalid configuration file), kUnreadable (permission denied).
 [[nodiscard]] reader::ReadResult<Location> locate(const CommonOptions& common);
 
-/// Opens the history repository, with everything that was done before (up_to_date.hh). What may be
-/// missing is said on stderr.
+/// Opens the history repository after waiting for the daemon to publish all acknowledged changes
+/// (see up_to_date.hh). Prints a warning on stderr if recent changes may be missing.
 [[nodiscard]] reader::ReadResult<reader::Repository> open_history(const Context& context);
 
-/// Up to when it is known what happened, in µs, if `head` is the newest commit: until now, and in a
-/// clone, which may be old, until that was made.
+/// Returns the time up to which the history is complete, in microseconds since 1970, given its
+/// newest commit `head`. This is normally the current time. With --repository it is the time of
+/// `head`, because a clone may be stale.
 [[nodiscard]] std::int64_t known_until(const CommonOptions& common, const reader::CommitHead& head);
 
-/// Understands a MOMENT, which may be the name of a pin, and finds its commit.
+/// Resolves a revision (REV), including a pin name, to a commit.
 [[nodiscard]] reader::ReadResult<store::ObjectId> find_moment(const reader::Repository& repository,
                                                               std::string_view moment);
-/// A Seq within a folded commit has no tree of its own: says on stderr which one `commit`, found
-/// for the MOMENT `text`, has.
+/// Prints a note on stderr if the revision `text`, which resolved to `commit`, is a sequence number
+/// inside a squashed commit. Such a record has no tree of its own, so the caller shows the tree of
+/// a later record.
 [[nodiscard]] reader::ReadResult<void> say_if_folded(const reader::Repository& repository,
                                                      const store::ObjectId& commit,
                                                      std::string_view text);
-/// A VM that somebody typed (store/history_reader/vm.hh), as of now. Errors: as there.
+/// Resolves a VM argument at HEAD. See store/history_reader/vm.hh for the syntax and the errors.
 [[nodiscard]] reader::ReadResult<reader::VmLife> find_vm(const reader::Repository& repository,
                                                          std::string_view text, bool ever = true);
 
-/// A PATH that somebody typed, and the VM that it names, if it does: at other times the path may be
-/// another VM's.
+/// A resolved PATH argument. If the argument named a VM, `vm` is that domain instance. It is needed
+/// because domids are reused, so the same path may belong to another VM at another revision.
 struct Place {
   std::string path;
   reader::VmLife vm{};
 };
-/// Understands what canonical_path() does, and "web1:device/vif/0/state": a path in the home of a
-/// VM (store/history_reader/vm.hh). `now`: the commit at which the VM is looked for. Errors: as
-/// both.
+/// Resolves a PATH argument: either a form that canonical_path() accepts, or a path relative to a
+/// VM's domain path, such as "web1:device/vif/0/state". The VM is looked up at the commit `head`.
+/// Returns the errors of canonical_path() and find_vm().
 [[nodiscard]] reader::ReadResult<Place> find_place(const reader::Repository& repository,
                                                    const store::ObjectId& now,
                                                    std::string_view text);
-/// The tree of a commit; an empty one if the VM of `place` was not there.
+/// Returns the tree of `commit`, or an empty tree if `resolved` names a domain instance that does
+/// not exist in that commit.
 [[nodiscard]] reader::ReadResult<reader::TreeView> tree_at(const reader::Repository& repository,
                                                            const store::ObjectId& commit,
                                                            const Place& place = {});
 
-/// A path as clients write it, absolute or relative to /local/domain/0, made canonical. A slash at
-/// the end is forgiven. Errors: kUsage.
+/// Canonicalises a Xenstore path that is absolute or relative to /local/domain/0. A trailing slash
+/// is ignored. Errors: kUsage.
 [[nodiscard]] reader::ReadResult<std::string> canonical_path(std::string_view path);
 
 /// Prints "vxs: <message>" on stderr, with the hint for permission errors (permission.hh).
 void print_error(const std::string& message);
-/// Says "vxs: …" on stderr and returns the exit code that belongs to the error.
+/// Flushes the output, prints the error on stderr and returns the corresponding exit code.
 int report(Context& context, const reader::ReadError& error);
 
-/// A value on one line: bare if it is plain, else escaped between double quotes.
+/// Formats a value for display on one line. The value is escaped and quoted if it is empty or
+/// contains special characters.
 [[nodiscard]] std::string display_value(std::string_view value);
 
 }  // namespace vxs::tools

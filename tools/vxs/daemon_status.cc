@@ -17,7 +17,7 @@
 #include "tools/vxs/live_store.hh"
 #include "tools/vxs/open_store.hh"
 
-extern "C" {  // the header has no guard for C++
+extern "C" {  // xenstore.h has no C++ linkage guard.
 #include <xenstore.h>
 }
 
@@ -39,12 +39,11 @@ DaemonStatus parse(std::string_view text) {
   return status;
 }
 
-/// The start of each error that occurs although a process listens on `socket`.
+/// Returns the common prefix of the errors that is_unresponsive_error() recognises.
 std::string listening_daemon(const std::string& socket) {
   return fmt::format("the daemon at {} ", socket);
 }
 
-/// Why there is no answer within `patience`.
 std::string silence(const std::string& socket, std::chrono::milliseconds patience) {
   const auto grant = std::filesystem::path(socket).replace_filename("lease");
   std::error_code unseen;
@@ -56,8 +55,8 @@ std::string silence(const std::string& socket, std::chrono::milliseconds patienc
                          : "");
 }
 
-/// Puts a question on a thread of its own, because libxenstore waits for ever. The thread ends with
-/// the answer, or with the program.
+/// Runs `query` on a detached thread, because libxenstore has no timeouts. After a timeout the
+/// thread lives on until the reply arrives or the program exits.
 Answer ask(const std::string& socket, std::chrono::milliseconds patience,
            std::function<Answer(xs_handle*)> question) {
   std::promise<Answer> promise;
@@ -97,11 +96,11 @@ bool is_unresponsive_error(const std::string& error, const std::string& socket) 
 Answer ask_daemon_text(const std::string& socket, const std::string& command,
                        const std::string& arguments, std::chrono::milliseconds patience) {
   return ask(socket, patience, [socket, command, arguments](xs_handle* handle) -> Answer {
-    std::string name = command;  // libxenstore takes what it does not change as changeable
+    std::string name = command;  // libxenstore takes non-const pointers but does not write to them.
     std::string data = arguments;
     const Freed<char> text(xs_control_command(handle, name.data(), data.data(),
                                               static_cast<unsigned int>(data.size())));
-    // To a command that it does not know oxenstored answers OK, and the C daemon with an error.
+    // oxenstored replies "OK" to an unknown command; C xenstored returns an error.
     const bool unknown =
         text ? std::string_view(text.get()) == "OK" : errno == EINVAL || errno == ENOSYS;
     if (unknown) return tl::make_unexpected(another_daemon_at(socket));
@@ -130,7 +129,7 @@ std::string read_domain_name(xs_handle* store, std::uint64_t domid) {
 
 std::optional<DaemonStatus> read_replicator_status(const std::string& socket) {
   namespace fs = std::filesystem;
-  constexpr std::chrono::seconds kSilent{10};  // it writes each second
+  constexpr std::chrono::seconds kSilent{10};  // The replicator writes it every second.
   const fs::path path = fs::path(socket).replace_filename(kReplicatorStatusName);
   const auto text = store::read_text(path);
   std::error_code error;

@@ -1,4 +1,5 @@
-// What a running daemon says of itself: CONTROL vxs-status and vxs-quota, through libxenstore.
+// Queries a running daemon through libxenstore with CONTROL commands such as vxs-status and
+// vxs-quota, and reads the replicator's status file.
 #pragma once
 
 #include <chrono>
@@ -17,41 +18,45 @@ struct xs_handle;
 
 namespace vxs::tools {
 
-/// The lines `key: value` of the daemon's answer, in its order.
+/// The `key: value` lines of a status reply, in their original order.
 using DaemonStatus = std::vector<std::pair<std::string, std::string>>;
 
 /// Returns the domains named in a status value such as "dom5 dom7 and 3 more" or "none".
 [[nodiscard]] std::vector<DomId> parse_domain_list(std::string_view text);
 
-/// What vxenstored-replicate says of itself, in such lines: a file beside the store's socket.
+/// Name of the status file that vxenstored-replicate writes in the directory of the store's socket.
+/// It also consists of `key: value` lines.
 inline constexpr const char* kReplicatorStatusName = "replicator-status";
-/// Nothing: no replicator runs for this store. One that wrote nothing for long has the line
-/// `error`.
+/// Returns the replicator's status, or nullopt if no replicator is running for this store. If the
+/// file is stale, the result is a single `error` entry.
 [[nodiscard]] std::optional<DaemonStatus> read_replicator_status(const std::string& socket);
 
-/// A daemon that hangs must not hang its diagnosis.
+/// Default query timeout. vxs must remain usable for diagnosing a daemon that hangs.
 inline constexpr std::chrono::milliseconds kAnswerPatience{5000};
 
-/// The error of the questions below if the daemon that answers is a stock one.
+/// Returns the error message that the queries below produce if the daemon at `socket` is a stock
+/// daemon.
 [[nodiscard]] std::string another_daemon_at(const std::string& socket);
 
 /// Whether `error`, from one of the queries below, shows that a process listens on `socket` but
 /// refused the request, closed the connection or did not reply.
 [[nodiscard]] bool is_unresponsive_error(const std::string& error, const std::string& socket);
 
-/// Asks the daemon at `socket`, for at most `patience`. Error: a sentence that says why there is no
-/// answer.
+/// Sends CONTROL vxs-status to the daemon at `socket` and waits up to `timeout` for the reply. On
+/// failure, returns a message for the user.
 [[nodiscard]] tl::expected<DaemonStatus, std::string> ask_daemon(
     const std::string& socket, std::chrono::milliseconds patience = kAnswerPatience);
 
-/// The text of a CONTROL command of ours, in the same way. `arguments`: each with its NUL.
+/// Sends a vxenstored-specific CONTROL command and returns the text of the reply. Each argument in
+/// `arguments` must be NUL-terminated. Timeouts and errors are as for query_daemon_status().
 [[nodiscard]] tl::expected<std::string, std::string> ask_daemon_text(
     const std::string& socket, const std::string& command, const std::string& arguments,
     std::chrono::milliseconds patience = kAnswerPatience);
 
-/// What a running VM is called: any bytes. "": it has no name, or nobody answers.
+/// Returns the unescaped name of a running VM, which may contain arbitrary bytes. Returns "" if the
+/// VM has no name or the query fails.
 [[nodiscard]] std::string ask_domain_name(const std::string& socket, std::uint64_t domid);
-/// Like ask_domain_name(), but uses an open connection and has no timeout.
+/// Like query_domain_name(), but uses an open connection and has no timeout.
 [[nodiscard]] std::string read_domain_name(xs_handle* store, std::uint64_t domid);
 
 }  // namespace vxs::tools

@@ -1,4 +1,4 @@
-// vxs diff
+// `vxs diff`: shows the differences between the trees at two revisions.
 #include "store/history_reader/tree_diff.hh"
 
 #include <utility>

@@ -1,4 +1,5 @@
-// vxs diff --starts
+// `vxs diff --starts`: compares the start-up of two domain instances, typically a successful one
+// and a failed one.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -24,8 +25,8 @@ using diagnosis::Device;
 using diagnosis::Diagnosis;
 using diagnosis::Life;
 
-/// Nodes that differ between any two starts: shared pages, event channels, and what is made up
-/// anew.
+/// Whether the node is expected to differ between any two starts, for example a grant reference, an
+/// event channel or a generated identifier.
 bool differs_always(std::string_view path) {
   constexpr std::array<std::string_view, 12> kNames{"port",
                                                     "mac",
@@ -66,14 +67,16 @@ void replace_all(std::string& text, const std::string& from, std::string_view to
   }
 }
 
-/// A node as it was when the start was decided.
+/// The state of a node at the time when the start succeeded or failed.
 struct Node {
   std::string path, value;
   std::vector<protocol::PermEntry> perms;
-  std::int64_t after_us = 0;  ///< since the life began
+  /// Time of the last change, relative to the creation of the instance.
+  std::int64_t after_us = 0;
 };
 
-/// The nodes of a start by what they are: the same of two VMs have the same key.
+/// The nodes of one VM start, keyed by normalised path so that corresponding nodes of two VMs have
+/// the same key.
 class Start {
  public:
   explicit Start(const Life& life) : life_(life), diagnosis_(diagnosis::diagnose(life)) {
@@ -88,7 +91,7 @@ class Start {
 
   [[nodiscard]] const std::map<std::string, Node>& nodes() const noexcept { return nodes_; }
 
-  /// Without what differs between VMs: their names, domids and uuids.
+  /// Returns the value with the VM's name, its domid and any UUIDs replaced by placeholders.
   [[nodiscard]] std::string plain_value(const Node& node) const {
     std::string value = node.value;
     replace_uuids(value);
@@ -112,7 +115,7 @@ class Start {
     return perms;
   }
 
-  /// "web1 (dom1) started in 1.0 s"
+  /// Returns a header line such as "web1 (dom1) started in 1.0 s", or the cause of the failure.
   [[nodiscard]] std::string summary() const {
     const auto& cause = diagnosis_.cause;
     if (cause) {
@@ -125,8 +128,8 @@ class Start {
   }
 
  private:
-  /// When all was connected, or the first thing had failed. What came later is no part of the
-  /// start.
+  /// Returns the time at which all devices were connected or the first failure occurred. Later
+  /// changes are not part of the start.
   [[nodiscard]] std::int64_t decided_us() const {
     std::int64_t decided = 0;
     std::int64_t removed = life_.until_us;
@@ -142,7 +145,7 @@ class Start {
     return decided == 0 ? life_.until_us : decided;
   }
 
-  /// "/local/domain/0/backend/vif/DOMID/0/state"
+  /// Replaces the VM's domid with a placeholder: "/local/domain/0/backend/vif/DOMID/0/state".
   [[nodiscard]] std::string plain_path(std::string path) const {
     const std::string number = '/' + std::to_string(life_.domid);
     const bool is_own = store::parse_xen_path(path).keeper == life_.domid;
@@ -165,11 +168,11 @@ class Start {
 };
 
 struct Difference {
-  std::int64_t after_us = 0;  ///< when the last of both values was written, or the only one
+  std::int64_t after_us = 0;  ///< Offset of the later of the two writes, or of the only one.
   reader::NodeChange change;
 };
 
-/// nullptr: that start has no such node.
+/// Builds the difference between two nodes. One of them may be null if that start lacks the node.
 Difference difference(const Node* good, const Node* bad) {
   Difference found;
   for (const Node* const node : {good, bad}) {
@@ -189,7 +192,7 @@ Difference difference(const Node* good, const Node* bad) {
   return found;
 }
 
-/// In the order in which the starts parted.
+/// Returns the differences between two starts in chronological order.
 std::vector<Difference> compare(const Start& good, const Start& bad) {
   std::vector<Difference> all;
   for (const auto& [key, node] : good.nodes()) {

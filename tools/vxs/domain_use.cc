@@ -32,7 +32,8 @@ std::uint64_t number_of(std::string_view word) {
   return number;
 }
 
-/// Lines this version does not know are passed over. Returns where to go on, if there is more.
+/// Appends the domains in one reply to `domains`, skipping unrecognised lines. If the reply is
+/// partial, returns the argument that requests the next part.
 std::optional<std::string> parse(std::string_view text, std::vector<DomainUse>& domains) {
   std::optional<std::string> more;
   while (!text.empty()) {

@@ -1,4 +1,4 @@
-// What domains use of the store, and which limits stopped them: CONTROL vxs-quota as values.
+// Per-domain resource usage and quota violations, parsed from the reply to CONTROL vxs-quota.
 #pragma once
 
 #include <cstdint>
@@ -14,23 +14,23 @@
 namespace vxs::tools {
 
 struct Resource {
-  std::string name;  ///< as in the configuration: "nodes"
+  std::string name;  ///< The quota's name in the configuration, such as "nodes".
   std::uint64_t now = 0;
-  std::uint64_t limit = 0;  ///< 0: none
+  std::uint64_t limit = 0;  ///< 0 means unlimited.
   std::uint64_t highest = 0;
-  std::uint64_t refused = 0;     ///< how often the limit stopped the domain
-  std::uint64_t refused_us = 0;  ///< when last
+  std::uint64_t refused = 0;     ///< Number of times that the domain exceeded the quota.
+  std::uint64_t refused_us = 0;  ///< Time of the last one, in microseconds since 1970.
 };
 
 struct DomainUse {
   std::uint64_t domid = 0;
   bool limited = false;
-  std::vector<std::string> paused;  ///< why its requests wait now
+  std::vector<std::string> paused;  ///< Empty unless the domain is throttled.
   std::vector<Resource> resources;
 };
 
-/// Of one domain, or of all, by number; a domid may come twice, if an earlier domain of that number
-/// left nodes. Error: a sentence that says why there is no answer.
+/// Returns the usage of `domid`, or of all domains in domid order. A domid can appear more than
+/// once if an earlier instance left orphaned nodes. On failure, returns a message for the user.
 [[nodiscard]] tl::expected<std::vector<DomainUse>, std::string> ask_domain_uses(
     const std::string& socket, std::optional<DomId> domid);
 

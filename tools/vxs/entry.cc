@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::size_t kShortId = 10;
 
-/// Adds what a change says about values and permissions of one side.
+/// Adds the value and permissions of the old or new side of a change.
 void add_side(Json& json, const std::string& prefix, const std::optional<std::string>& value,
               const std::vector<protocol::PermEntry>& perms) {
   add_bytes(json, prefix + "value", value);
@@ -146,7 +146,7 @@ Json change_json(const reader::NodeChange& change) {
 reader::ReadResult<void> commit_changes(
     const reader::Repository& repository, const reader::HistoryCommit& commit,
     std::string_view path, const std::function<bool(const reader::NodeChange&)>& visit) {
-  store::ObjectId before;  // null: the empty tree
+  store::ObjectId before;  // A null ID stands for the empty tree.
   if (!commit.parents.empty()) {
     const auto parent = reader::read_commit_head(repository, commit.parents.front());
     if (!parent) return tl::make_unexpected(parent.error());
@@ -201,7 +201,7 @@ reader::ReadResult<Json> entry_json(const reader::Repository& repository,
             {"aggregated", nullptr},
             {"requests", nullptr},
             {"changes", nullptr}};
-  if (commit.fold) {  // the trees show the changes of all records of the fold: no "changes"
+  if (commit.fold) {  // "changes" stays null: the tree diff would cover all records of the commit.
     json[commit.fold->is_summary ? "aggregated" : "squashed"] = {{"first_seq", commit.fold->first},
                                                                  {"last_seq", commit.fold->last}};
     json["requests"] = Json::array();

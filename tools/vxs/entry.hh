@@ -1,5 +1,4 @@
-// How commits and changes of nodes look, as text and as JSON. `log`, `show`, `diff` and `conflicts`
-// share it.
+// Formats commits and node changes as text and as JSON for `log`, `show`, `diff` and `conflicts`.
 #pragma once
 
 #include <string>
@@ -14,32 +13,33 @@
 
 namespace vxs::tools {
 
-/// Who did it: "xl", "vif-bridge" for the xenstore-write that it called, "web1 (dom7)", "dom0
-/// kernel", "daemon".
+/// Returns the author of a commit for display: "xl", "web1 (dom7)", "dom0 kernel" or "daemon". A
+/// change made through xenstore-write is attributed to the calling script, such as "vif-bridge".
 [[nodiscard]] std::string who_did(const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
-/// "xl[7963]", and of an xenstore-write the script that called it, if `starter` (Started-By) says
-/// so; any bytes.
+/// Formats the client process as "xl[7963]". For a helper such as xenstore-write, returns the
+/// calling script instead if `started_by` (the Started-By trailer) identifies it. The result is
+/// unescaped and may contain arbitrary bytes.
 [[nodiscard]] std::string process_of(const reader::CommitConnection& connection,
                                      std::string_view starter);
 
-/// "  1234  2026-11-22 07:24:05  1a2b3c4d5e  dom5 write …" without a newline.
+/// Writes the sequence number, time, abbreviated commit ID and subject, without a newline.
 void write_entry_line(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
 /// Writes the commit's subject without a newline, or its keys and values if lists_keys() is true.
 void write_subject(Output& out, const reader::HistoryCommit& commit, reader::VmLabels& labels);
 
-/// "READ /a conflicts with #8 by dom3", as far as it is known.
+/// Returns a description such as "READ /a conflicts with #8 by dom3".
 [[nodiscard]] std::string describe_cause(const reader::HistoryCommit& failed,
                                          const reader::ConflictCause& cause,
                                          reader::VmLabels& labels);
 
-/// One change on a line of its own, indented: "+" made, "-" removed, "~" another value, "p" other
-/// permissions.
+/// Writes a change as an indented line with a marker: "+" created, "-" removed, "~" value changed,
+/// "p" permissions changed. A change that needs two markers takes two lines.
 void write_change(Output& out, const reader::NodeChange& change);
 
-/// What one record of a folded commit lists, a line for each request: its trees show the other
-/// records' changes too.
+/// Writes one line for each request in a record of a squashed or aggregate commit. A tree diff
+/// cannot be used, because it would include the changes of the other records.
 void write_listed(Output& out, const reader::HistoryCommit& commit);
 
 /// The op of a change: create, write, rm, perms, write_perms or replace.
@@ -53,7 +53,8 @@ void write_listed(Output& out, const reader::HistoryCommit& commit);
                                                   const reader::LogEntry& entry,
                                                   reader::VmLabels& labels, bool with_changes);
 
-/// What a commit changed against its first parent, at and below `path`. Errors: kUnreadable.
+/// Calls `visit` for each change at or below `path` between the commit and its first parent, until
+/// `visit` returns false. Errors: kUnreadable.
 [[nodiscard]] reader::ReadResult<void> commit_changes(
     const reader::Repository& repository, const reader::HistoryCommit& commit,
     std::string_view path, const std::function<bool(const reader::NodeChange&)>& visit);

@@ -23,7 +23,8 @@ std::string list(const std::vector<std::string>& names) {
   return text;
 }
 
-/// "vif 0 backend 1→2 InitWait", "vif 0 hotplug-status connected", "vif 0 frontend ring-ref 768"
+/// Describes a change to one device key, for example "vif0 backend 1→2 InitWait", "vif0
+/// hotplug-status connected" or "vif0 frontend ring-ref 768".
 std::string device_text(const Deed& deed) {
   std::string text = deed.names.front() + ' ';
   if (deed.key == "hotplug-status") return text + "hotplug-status " + std::string(deed.value);
@@ -92,11 +93,11 @@ std::string value_text(const reader::Repository& repository, const reader::Histo
   return had_value || !sets_value(change) ? ' ' + change.value : '=' + std::string(value);
 }
 
-/// Fills in `words` for a commit whose keys are listed. Keys are relative to the device if they all
-/// belong to the same end of one device.
+/// Fills in `summary` for a commit whose keys are listed. Keys are relative to the device if they
+/// all belong to the same end of one device.
 void list_keys(const reader::HistoryCommit& commit, const store::MessageParts& parts,
                reader::VmLabels& labels, EntryWords& words) {
-  std::vector<Deed> deeds;  // one for each key
+  std::vector<Deed> deeds;  // One for each key.
   for (const store::ShownChange& change : parts.changes) {
     if (change.implicit) continue;
     Deed& deed = deeds.emplace_back(store::deed_of(std::span(&change, 1), parts.origin.domid));
@@ -144,7 +145,7 @@ bool lists_keys(const reader::HistoryCommit& commit) {
 
 EntryWords entry_words(const reader::HistoryCommit& commit, reader::VmLabels& labels) {
   const auto label = [&](DomId domid) {
-    // After a removal only the tree before it has the name.
+    // If the commit removed the VM, the name is taken from the parent's tree.
     return labels.of(commit, domid);
   };
   const auto domid = reader::domain_of(commit);

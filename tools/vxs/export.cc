@@ -1,4 +1,4 @@
-// vxs export
+// `vxs export`: converts the state in the journal to a Xenstore migration stream.
 #include <fmt/format.h>
 
 #include <charconv>
@@ -17,7 +17,7 @@ namespace {
 
 namespace migration = store::migration;
 
-/// What a running daemon has on its way to the journal.
+/// Returns the newest sequence number that the daemon reports as durable, or 0 if it reports none.
 Seq safe_seq(const DaemonStatus& daemon) {
   const std::string_view value = told(daemon, "durable-seq");
   Seq seq = 0;
@@ -25,7 +25,7 @@ Seq safe_seq(const DaemonStatus& daemon) {
   return seq;
 }
 
-/// Writes under another name first: FILE is either whole or as it was.
+/// Replaces `path` atomically by writing a temporary file and renaming it.
 reader::ReadResult<void> write_stream(const std::string& path, std::string_view stream) {
   const auto env = store::make_posix_env();
   const std::string unfinished = path + ".tmp";

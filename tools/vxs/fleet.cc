@@ -1,4 +1,4 @@
-// vxs fleet: vxenstored-replicate does it, so that vxs needs no gRPC.
+// `vxs fleet`: executes `vxenstored-replicate fleet`, so that vxs itself does not depend on gRPC.
 #include <unistd.h>
 
 #include <cerrno>
@@ -27,7 +27,7 @@ int run(Context& context, const FleetOptions& options) {
   std::vector<char*> argv;
   for (std::string& word : words) argv.push_back(word.data());
   argv.push_back(nullptr);
-  // Users do not have the directory of daemons in their PATH.
+  // /usr/sbin is usually not in an unprivileged user's PATH.
   const char* const path = std::getenv("PATH");
   setenv("PATH", ((path == nullptr ? "/usr/bin:/bin" : path) + std::string(":/usr/sbin")).c_str(),
          1);

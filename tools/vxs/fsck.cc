@@ -1,4 +1,4 @@
-// vxs fsck
+// `vxs fsck`: checks the integrity of the journal and the history.
 #include <fmt/format.h>
 
 #include <filesystem>
@@ -69,8 +69,8 @@ std::string chosen_journal(const CommonOptions& common, const Location& location
   return journal_directory(common, location, daemon ? &*daemon : nullptr);
 }
 
-/// Reads the journal as a start would. Returns whether there is one at all. A permission error
-/// is returned as an error, because it is not evidence of damage.
+/// Loads the journal as the daemon would at start-up, and returns whether a journal exists. A
+/// permission error is returned as an error, because it is not evidence of damage.
 reader::ReadResult<bool> check_journal(const std::string& directory, const Location& location,
                                        Findings& findings) {
   StateTree state(location.control_domid);

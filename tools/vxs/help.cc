@@ -18,7 +18,7 @@ constexpr std::size_t kHelpColumns = 80;
 
 struct CommandGroup {
   const char* title;
-  const char* commands;  ///< separated by spaces, in display order
+  const char* commands;  ///< Space-separated, in display order.
 };
 
 constexpr std::array kCommandGroups{
@@ -30,7 +30,7 @@ constexpr std::array kCommandGroups{
     CommandGroup{"Other commands", "help version"},
 };
 
-/// Placeholders that several commands use. A command's help explains those that it has.
+/// Placeholders that several commands share. A command's help explains only the ones that it uses.
 constexpr std::array<std::pair<const char*, const char*>, 3> kPlaceholders{{
     {"REV",
      "A revision: a sequence number (83, '#83'), commit ID, pin, HEAD, HEAD~3, 23^, or a time (1h, "
@@ -88,7 +88,7 @@ std::vector<const CLI::Option*> visible_options(const CLI::App& command) {
   return command.get_options([](const CLI::Option* each) { return !each->get_group().empty(); });
 }
 
-/// Returns "vxs pin add".
+/// Returns the full name of a command, such as "vxs pin add".
 std::string qualified_name(const CLI::App& command) {
   const CLI::App* const parent = command.get_parent();
   return parent == nullptr ? command.get_name()
@@ -321,7 +321,7 @@ std::string describe_unknown_command(const CLI::App& parent, const std::string& 
 }
 
 std::string describe_parse_error(const CLI::App& root, const CLI::ParseError& error) {
-  // A mistyped word is the likely cause of any other error.
+  // An unrecognised argument is reported first, because it is the likely cause of any other error.
   if (auto extra = describe_extra_argument(root)) return *std::move(extra);
   if (error.get_name() != "RequiredError") return reword_parser_message(error);
   const CLI::App& command = selected_command(root);

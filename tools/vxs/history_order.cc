@@ -14,7 +14,8 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// The history may be behind the store for a while, or wait for a lock.
+/// Maximum time to wait without a progress report. The history writer may be lagging behind the
+/// store or waiting for a lock.
 constexpr std::chrono::seconds kPatienceWithHistory{30};
 constexpr std::chrono::milliseconds kBetweenLooks{100};
 

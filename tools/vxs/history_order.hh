@@ -1,4 +1,5 @@
-// What only the daemon may do to the history: vxs asks it by CONTROL vxs-history, and waits.
+// Client side of CONTROL vxs-history. Only the daemon may modify the history, so vxs submits a
+// command and polls until it has finished.
 #pragma once
 
 #include <cstdint>
@@ -12,9 +13,9 @@
 
 namespace vxs::tools {
 
-/// Gives the daemon an order (daemon/history/history_orders.hh) and returns when it is carried out.
-/// `busy` is told how many bytes of how many are done, for an order that takes long. Error: a
-/// sentence that says why it is not, and what to do.
+/// Submits a command to the daemon (see daemon/history/history_orders.hh) and blocks until it has
+/// been executed. For a long-running command, `on_progress` is called with the completed and total
+/// number of bytes. On failure, returns a message that gives the cause and the remedy.
 [[nodiscard]] tl::expected<void, std::string> order_of_daemon(
     const Location& location, const std::vector<std::string>& words,
     const std::function<void(std::uint64_t done, std::uint64_t all)>& busy);

@@ -1,4 +1,5 @@
-// vxs import
+// `vxs import`: creates the initial checkpoint of an empty journal directory from a Xenstore
+// migration stream.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -28,8 +29,8 @@ namespace {
 
 namespace migration = store::migration;
 
-/// A lock alone is what is left of a take-over that failed: the stream it could not read is to be
-/// read here.
+/// Whether the directory contains anything other than the lock file. A failed hot swap leaves only
+/// the lock file behind, and importing the stream that it could not read must remain possible.
 bool holds_anything(const std::string& directory) {
   std::error_code error;
   const auto entries = std::filesystem::directory_iterator(directory, error);
@@ -38,7 +39,8 @@ bool holds_anything(const std::string& directory) {
   });
 }
 
-/// A daemon would take the older state, or the history's, for the newer one.
+/// Fails unless both directories are empty or missing. Otherwise the daemon could mistake the old
+/// journal or history for a newer state than the imported one.
 reader::ReadResult<void> check_fresh(const std::string& journal, const std::string& history) {
   for (const std::string& directory : {journal, history}) {
     if (const auto denied = read_denied(directory)) return reader::unreadable(*denied);
@@ -51,11 +53,12 @@ reader::ReadResult<void> check_fresh(const std::string& journal, const std::stri
   return {};
 }
 
-/// A daemon that has nothing in its journal's directory yet is there all the same.
+/// Acquires the journal directory's lock if the lock file exists. A daemon may be running even
+/// though it has not yet written anything to the directory.
 reader::ReadResult<std::optional<process::FileLock>> keep_daemons_away(
     const std::string& directory) {
   const std::string path = directory + "/" + process::kLockName;
-  std::error_code unseen;  // of no consequence: writing there says what is wrong
+  std::error_code unseen;  // If the directory is inaccessible, writing to it reports the error.
   if (!std::filesystem::exists(path, unseen)) return std::nullopt;
   auto lock = process::FileLock::acquire(path, "journal directory lock");
   if (!lock) return reader::not_found(lock.error().text);

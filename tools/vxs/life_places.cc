@@ -25,7 +25,7 @@ namespace reader = store::reader;
 using Kind = store::CommitKey::Kind;
 using reader::ReadResult;
 
-/// The domids that are names in a directory of a tree.
+/// Returns the children of `directory` whose names are non-zero domids.
 ReadResult<std::set<DomId>> domids_in(const reader::TreeView& tree, const std::string& directory) {
   std::set<DomId> domids;
   const auto node = tree.find(directory);
@@ -40,12 +40,14 @@ ReadResult<std::set<DomId>> domids_in(const reader::TreeView& tree, const std::s
   return domids;
 }
 
-/// The domid that "7", "dom7" and "web1/7" name.
+/// Extracts the domid from a VM argument such as "7", "dom7" or "web1/7".
 std::optional<DomId> domid_in(std::string_view vm) {
   if (const auto label = reader::parse_vm_label(vm)) return label->domid;
   return reader::whole_number<DomId>(vm.starts_with("dom") ? vm.substr(3) : vm);
 }
 
+/// Scans the index from the newest commit to the oldest, tracking the creation and removal of
+/// domain paths.
 class Finder {
  public:
   Finder(const reader::Repository& repository, const reader::CommitHead& newest,
@@ -60,7 +62,8 @@ class Finder {
   ReadResult<void> run() {
     if (const auto done = find_present(); !done) return done;
     if (const auto done = find_candidates(); !done) return done;
-    // Whether a VM may have left nodes is known with the oldest commit only.
+    // The orphan filter depends on how many instances each domid has had, which is known only at
+    // the end of the scan.
     const bool is_known = !query_.left;
     bool going = true;
     const auto look = [&](const store::IndexPart& part, std::size_t first,
@@ -71,7 +74,7 @@ class Finder {
     };
     if (const auto done = reader::walk_parts(repository_, newest_.id, look); !done) return done;
     if (!going) return {};
-    // Their homes were made before what was looked at.
+    // The remaining instances were created before the scanned range.
     std::vector<std::pair<Seq, DomId>> rest;
     for (const auto& [domid, seq] : seen_) rest.emplace_back(seq, domid);
     std::ranges::sort(rest, std::greater<>());
@@ -81,7 +84,8 @@ class Finder {
   }
 
  private:
-  /// VMs that are there, and what others left.
+  /// Finds the VMs that exist in the newest commit and, if required, the domids that have orphaned
+  /// nodes.
   ReadResult<void> find_present() {
     const reader::TreeView tree(repository_, newest_.tree);
     auto homes = domids_in(tree, "/local/domain");
@@ -106,8 +110,8 @@ class Finder {
     return {};
   }
 
-  /// Notes which domids got a name, and which of them the wanted one, so that the walk skips the
-  /// keys of all other VMs.
+  /// Records which domids were ever given a name, and which of them were given the requested name,
+  /// so that the main scan can skip the keys of all other VMs.
   ReadResult<void> find_candidates() {
     if (query_.vm.empty()) return {};
     const auto is_of_name = [this](const store::CommitKey& key) {
@@ -116,7 +120,7 @@ class Finder {
     };
     const auto look = [&](const store::IndexPart& part, std::size_t, const reader::IdOf&) {
       const auto found = part.find(is_of_name);
-      std::set<std::uint32_t> naming;  // commits
+      std::set<std::uint32_t> naming;  // Commits that assigned the requested name.
       for (const auto& place : found.places) {
         if (found.key(place).kind == Kind::kNamed) naming.insert(place.commit);
       }
@@ -131,7 +135,8 @@ class Finder {
     return reader::walk_parts(repository_, newest_.id, look);
   }
 
-  /// Those that were found since the last call. Returns false if nobody wants more.
+  /// Passes the instances found since the last call to the visitor. Returns false if the visitor
+  /// ends the scan.
   bool show() {
     return std::ranges::all_of(std::exchange(lives_, {}), [this](const LifePlace& life) {
       return !may_fit(life.domid) || visit_(life);
@@ -161,22 +166,25 @@ class Finder {
     return true;
   }
 
-  /// Of one commit. `before`: the Seq of the one before it.
+  /// Processes the keys of one commit. `previous_seq` is the sequence number of the preceding
+  /// commit.
   void look_at(const std::vector<store::CommitKey>& keys, Seq seq, Seq before,
                const store::ObjectId& id) {
-    // What was removed comes last: where a commit removed a home and made it again, that was first.
+    // Reverse order handles removals last. If a commit removed a domain path and recreated it, the
+    // removal happened first, and the scan runs backwards in time.
     for (const store::CommitKey& key : keys | std::views::reverse) {
       const auto domid = life_of(key);
       if (!domid) continue;
       last_.try_emplace(*domid, id);
       if (key.kind == Kind::kLife) {
-        seen_.emplace(*domid, seq);  // its home was made before
+        seen_.emplace(*domid, seq);  // The domain path was created earlier.
         continue;
       }
       const store::XenPath node = store::parse_xen_path(key.text);
       if (node.side != store::XenPath::Side::kNone || node.keeper != *domid) continue;
       if (!node.rest.empty()) continue;
-      // The key says that the home came or went as a whole: it came if it is there later.
+      // A subtree key means that the domain path was either created or removed as a whole. It was
+      // created if it exists after the commit.
       if (key.kind == Kind::kMade || (key.kind == Kind::kAll && there_.contains(*domid))) {
         begin(*domid, seq);
       } else if (key.kind == Kind::kAll) {
@@ -200,7 +208,8 @@ class Finder {
   }
 
   [[nodiscard]] bool may_fit(DomId domid) const {
-    // What it left is there, or the next one that had its domid found it.
+    // An instance can have left orphaned nodes only if they still exist or if a later instance with
+    // the same domid inherited them.
     if (query_.left && !left_.contains(domid) && count_.at(domid) < 2) return false;
     return may_be_meant(domid);
   }
@@ -216,13 +225,16 @@ class Finder {
   const LifeQuery& query_;
   const std::function<bool(const LifePlace&)>& visit_;
   std::optional<DomId> domid_;
-  std::string name_;  ///< as commits show it
+  std::string name_;  ///< Formatted as in commit messages.
   std::vector<LifePlace> lives_;
-  std::map<DomId, int> count_;                 ///< of lives_
-  std::set<DomId> there_;                      ///< with a home after the commit that is looked at
-  std::set<DomId> left_;                       ///< without a home, with other nodes, now
-  std::map<DomId, Seq> seen_;                  ///< lives whose beginning was not seen yet
-  std::unordered_map<DomId, bool> is_called_;  ///< whether a commit gave it the name that is wanted
+  std::map<DomId, int> count_;  ///< Number of instances found for each domid.
+  std::set<DomId> there_;       ///< Domids whose domain path exists after the commit being scanned.
+  std::set<DomId> left_;        ///< Domids that have nodes but no domain path in the newest commit.
+  /// Instances whose creation has not been found yet, with a sequence number at which each existed.
+  std::map<DomId, Seq> seen_;
+  /// For each domid that was ever named, whether it was given the requested name.
+  std::unordered_map<DomId, bool> is_called_;
+  /// The newest relevant commit of the instance being scanned, for each domid.
   std::map<DomId, store::ObjectId> last_;
 };
 

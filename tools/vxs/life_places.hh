@@ -1,5 +1,5 @@
-// Where in the history the lives of VMs are. The index tells it (store/history_reader/line.hh), so
-// that nobody reads the commits of a host's guests to list them.
+// Locates domain instances in the history. The search uses only the index (see
+// store/history_reader/line.hh), so listing VMs does not require reading their commits.
 #pragma once
 
 #include <functional>
@@ -12,21 +12,22 @@
 
 namespace vxs::tools {
 
+/// Identifies a domain instance for read_instance().
 struct LifePlace {
   DomId domid = 0;
-  Seq seq = 0;           ///< at which it had begun
-  store::ObjectId last;  ///< no later commit tells of it what read_life() needs
+  Seq seq = 0;           ///< A sequence number at which the instance had already been created.
+  store::ObjectId last;  ///< No later commit is relevant to read_instance().
 };
 
 struct LifeQuery {
-  store::reader::LogFilter range{};  ///< of it `after_seq` and `since_us`
-  std::string vm{};                  ///< a name, a domid, or both: "web1/7"; "": all
-  bool left = false;                 ///< only those that may have left nodes behind
+  store::reader::LogFilter range{};  ///< Only `after_seq` and `since_us` are used.
+  std::string vm{};                  ///< A name, a domid or both ("web1/7"); empty matches all VMs.
+  bool left = false;                 ///< Only instances that may have left orphaned nodes.
 };
 
-/// Calls `visit`, until it returns false, for the lives of the VMs that are there in `newest`, and
-/// of those that there were in the range, newest first. Some that do not fit are among them, and a
-/// life may come twice. Errors: kUnreadable.
+/// Calls `visit`, newest first and until it returns false, for each instance that exists in
+/// `newest` or existed during the query's range. The results are candidates: they may include
+/// duplicates and instances that do not match the query. Errors: kUnreadable.
 [[nodiscard]] store::reader::ReadResult<void> find_lives(
     const store::reader::Repository& repository, const store::reader::CommitHead& newest,
     const LifeQuery& query, const std::function<bool(const LifePlace&)>& visit);

@@ -37,14 +37,15 @@ using reader::HistoryCommit;
 using reader::ReadResult;
 using store::ObjectId;
 
-/// So many commits are looked at for how long the steps of devices usually take.
+/// Number of commits sampled for the baseline latencies of device setup steps.
 constexpr int kMostSteps = 300;
 
-/// How many commits of a life are kept: its first and its last ones. A guest may make any number.
+/// Maximum number of commits held for one instance, because a guest can create any number. The
+/// oldest and newest are kept.
 constexpr std::size_t kMostCommits = 20'000;
 
-/// Whether a node in the VM's home says something of its start. A guest writes others day and
-/// night.
+/// Whether a node of the VM is relevant to diagnosing its start. This excludes most of the domain
+/// path, which a guest may write to continuously.
 bool matters(const store::XenPath& parsed, DomId domid) {
   if (parsed.side != store::XenPath::Side::kNone || parsed.keeper != domid) return true;
   constexpr std::array<std::string_view, 6> kOfStart{"name",    "device",           "error",
@@ -58,14 +59,15 @@ bool matters(std::string_view path, DomId domid) {
   return concerns(path, domid) && matters(store::parse_xen_path(path), domid);
 }
 
-/// Whether commits with this key may say how long a step of a device takes.
+/// Whether commits with this key may record a step of a device's setup.
 bool is_step(const store::CommitKey& key) {
   using Kind = store::CommitKey::Kind;
   return (key.kind == Kind::kWritten || key.kind == Kind::kMade) &&
          (key.text.ends_with("/state") || key.text.ends_with("/hotplug-status"));
 }
 
-/// Where nodes of the VM may be: its home and toolstack's directory, and each back-end's for it.
+/// Returns the directories that can contain the VM's nodes: its domain path, its toolstack
+/// directory and its directory in each class of dom0 backend.
 ReadResult<std::vector<std::string>> places(const reader::TreeView& tree, DomId domid) {
   std::vector<std::string> found{fmt::format("/local/domain/{}", domid),
                                  fmt::format("/libxl/{}", domid)};
@@ -113,7 +115,7 @@ class Reader {
     if (usual_ != nullptr) learn_what_is_usual();
     std::int64_t until_us = now_us;
     reader::LineQuery query{.wants = {[this](const auto& key) { return may_concern(key); }}};
-    while (true) {  // from the last life to the first
+    while (true) {  // Each iteration reads one instance, from newest to oldest.
       Place place = Place::kWithin;
       reader::CommitHead last;
       ReadResult<Place> looked = place;
@@ -128,7 +130,8 @@ class Reader {
                                           });
       if (!done) return tl::make_unexpected(done.error());
       if (!looked) return tl::make_unexpected(looked.error());
-      const bool is_first = place == Place::kWithin;  // history does not tell how it began
+      // If the walk reached the start of the history, the creation is not recorded.
+      const bool is_first = place == Place::kWithin;
       if (is_first && commits_.empty()) break;
       if (is_first || last.first_seq <= at) {
         return tell(place == Place::kBefore ? last.tree : ObjectId{}, until_us);
@@ -137,23 +140,23 @@ class Reader {
       commits_.clear();
       older_.clear();
       has_introduction_ = has_name_ = has_guests_ = false;
-      // What came before a later life is the end of the one looked for.
+      // This instance is too new. Continue with the commits that precede it.
       query.up_to_seq = place == Place::kBefore ? last.seq : last.first_seq - 1;
     }
     return reader::not_found(fmt::format("cannot find dom{} in the history", domid_));
   }
 
  private:
-  /// Where a commit is, seen from the life that follows.
+  /// Position of a commit relative to the instance being read.
   enum class Place : std::uint8_t { kWithin, kBegins, kBefore };
 
-  /// Whether commits with this key may tell of the VM.
+  /// Whether commits with this key may be relevant to the VM.
   [[nodiscard]] bool may_concern(const store::CommitKey& key) const {
     using Kind = store::CommitKey::Kind;
     switch (key.kind) {
       case Kind::kLife:
         return key.text == std::string_view(number_).substr(1);
-      case Kind::kDomain:  // one is enough to tell that the guest ran
+      case Kind::kDomain:  // One commit by the guest is enough to show that it ran.
         return !has_guests_ && key.text == std::string_view(number_).substr(1);
       case Kind::kAll:
         return matters(key.text, domid_) || may_hold(key);
@@ -165,11 +168,11 @@ class Reader {
     }
   }
 
-  /// Whether what came or went as a whole may have had nodes of the VM.
+  /// Whether a subtree that was created or removed as a whole may have contained nodes of the VM.
   [[nodiscard]] bool may_hold(const store::CommitKey& key) const {
     constexpr std::string_view kBackEnds = "/local/domain/0/backend";
     if (key.text.starts_with(kBackEnds)) {
-      return key.text.rfind('/') <= kBackEnds.size();  // all of them, or all of a class
+      return key.text.rfind('/') <= kBackEnds.size();  // All backends, or a whole device class.
     }
     const auto is_within = [&](std::string_view path) {
       return store::may_touch({store::CommitKey::Kind::kMade, path}, key.text);
@@ -190,7 +193,7 @@ class Reader {
     return place;
   }
 
-  /// Whether this history tells of lives at all. What cannot be read is not needed.
+  /// Whether the history contains any domain events. Read errors are ignored.
   [[nodiscard]] bool tells_of_lives() const {
     const auto is_life = [](const store::CommitKey& key) {
       return key.kind == store::CommitKey::Kind::kLife;
@@ -228,7 +231,7 @@ class Reader {
       return Place::kWithin;
     }
     const reader::CommitRequests requests = reader::requests_of(commit);
-    // One is enough to tell that the guest ran.
+    // One commit by the guest is enough to show that it ran.
     const bool is_sign_of_life = !has_guests_ && reader::domain_of(commit) == domid_;
     has_guests_ = has_guests_ || is_sign_of_life;
     bool is_about_it = is_sign_of_life || !requests.complete || requests.requests.empty();
@@ -237,12 +240,13 @@ class Reader {
       is_about_it = is_about_it || matters(request.path, domid_);
       has_name_ = has_name_ || request.path == home_ + "/name";
       if (request.path != home_ || request.op != "create") continue;
-      // A script that comes too late makes a home again, which nobody lives in.
+      // A late hotplug script can implicitly recreate the domain path of a destroyed VM. That does
+      // not start a new instance.
       const bool is_made_for_it = !request.implicit || has_introduction_ || has_name_;
       if (is_made_for_it) place = Place::kBegins;
     }
     if (is_about_it) keep(commit);
-    // With the home of one transaction its name comes behind it.
+    // Within one transaction the name is written after the domain path is created, so check again.
     if (place == Place::kWithin && has_name_ && makes_home(requests)) place = Place::kBegins;
     return place;
   }
@@ -262,7 +266,8 @@ class Reader {
     });
   }
 
-  /// `before`: the tree in which the life began; null: the one before its first commit.
+  /// Builds the instance from the collected commits. `before` is the tree just before the instance
+  /// started; if it is null, the tree of the first commit's parent is used.
   ReadResult<Life> tell(const ObjectId& before, std::int64_t until_us) {
     Life life;
     life.domid = domid_;
@@ -360,7 +365,8 @@ class Reader {
     life.changes.push_back(std::move(change));
   }
 
-  /// A folded commit has no tree for each of its records, but it lists what they did.
+  /// Adds the changes of a record in a squashed or aggregate commit. The record has no tree of its
+  /// own, so the changes come from the requests in the commit message.
   void add_requests(Life& life, const HistoryCommit& commit, const Mark& mark) {
     for (const reader::CommitRequest& request : reader::requests_of(commit).requests) {
       const std::string path = protocol::unescape(request.path).value_or(request.path);
@@ -399,7 +405,7 @@ class Reader {
     for (std::string& each : gone) add(life, {mark, std::move(each), std::nullopt, false, {}});
   }
 
-  /// The value of what a message shows, the beginning of one that is long.
+  /// Decodes a value as it appears in a commit message, where long values are truncated.
   static std::string shown(std::string_view text) {
     if (!text.starts_with('"')) return std::string(text);
     // Keep the ellipsis: the report's filter relies on it to recognise a truncated credential.
@@ -410,16 +416,17 @@ class Reader {
   }
 
   const reader::Repository& repository_;
-  UsualTimes* usual_;  ///< nullptr: nobody asks
+  UsualTimes* usual_;  ///< Null if no baseline was requested.
   ObjectId newest_;
   DomId domid_;
-  std::string number_;  ///< "/5"
+  std::string number_;  ///< For example "/5".
   std::string home_;
-  std::vector<HistoryCommit> commits_;  ///< newest first
-  std::deque<HistoryCommit> older_;     ///< behind them, if they are very many
+  std::vector<HistoryCommit> commits_;  ///< Newest first.
+  std::deque<HistoryCommit> older_;     ///< The oldest commits, once `commits_` is full.
   bool has_introduction_ = false, has_name_ = false, has_guests_ = false;
   std::map<Seq, std::string> starters_;
-  std::map<std::string, NodeChange, std::less<>> live_;  ///< the VM's nodes, as they are
+  /// The VM's nodes after the changes so far.
+  std::map<std::string, NodeChange, std::less<>> live_;
 };
 
 }  // namespace

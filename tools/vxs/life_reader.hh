@@ -1,4 +1,4 @@
-// One life of a VM, out of the history: what the rules of store/diagnosis look at.
+// Reconstructs a domain instance from the history, as input for the rules in store/diagnosis.
 #pragma once
 
 #include <cstdint>
@@ -17,29 +17,33 @@
 
 namespace vxs::tools {
 
-/// The last life of `domid` that had begun at the Seq `at`, with all that happened to its nodes
-/// until the next one began, or until `head`. It begins where its home is made. Costs a look at
-/// each commit that is about it, and at some hundred others for `usual`, if that is given.
-/// `now_us`: when `head` is as it is. Errors: kNotFound (no such domain then), kUnreadable.
+/// Reads the last instance of `domid` that was created at or before the sequence number `seq`. An
+/// instance starts when its domain path is created, and includes all changes to its nodes until the
+/// next instance starts or until `head`. `now_us` is the time up to which `head` is known to be
+/// current.
+///
+/// Reads every commit that affects the instance. If `baseline` is not null, a few hundred other
+/// commits are read to fill it in. Errors: kNotFound (no such domain at that point), kUnreadable.
 [[nodiscard]] store::reader::ReadResult<diagnosis::Life> read_life(
     const store::reader::Repository& repository, const store::ObjectId& head, DomId domid, Seq at,
     std::int64_t now_us, UsualTimes* usual);
 
-/// The life of a VM as somebody typed it (context.hh, find_vm()). `usual`, if given, gets what is
-/// usual for others. Errors: as both.
+/// Resolves a VM argument with find_vm() and reads that instance. If `baseline` is not null, it
+/// receives the typical device latencies of the other VMs. Returns the errors of find_vm() and
+/// read_instance().
 [[nodiscard]] store::reader::ReadResult<diagnosis::Life> find_life(
     const CommonOptions& common, const store::reader::Repository& repository, const std::string& vm,
     std::optional<UsualTimes>* usual = nullptr);
 
-/// The VM whose life commits with this key may tell something of that read_life() needs; nothing:
-/// of none.
+/// Returns the domid for which commits with this index key may be relevant to read_instance(), or
+/// nullopt if there is none.
 [[nodiscard]] std::optional<DomId> life_of(const store::CommitKey& key);
 
-/// Whether a node belongs to the VM: its home, its toolstack's directory, its back-ends, what
-/// drivers report of them.
+/// Whether a node belongs to the VM: it is under the VM's domain path, its toolstack directory or
+/// one of its backends, or it is a driver's error report about one of these backends.
 [[nodiscard]] bool concerns(std::string_view path, DomId domid);
 
-/// The nodes of a VM in a tree: its home, its toolstack's directory, its back-ends. Errors:
+/// Returns the nodes under the VM's domain path, toolstack directory and dom0 backends. Errors:
 /// kUnreadable.
 [[nodiscard]] store::reader::ReadResult<std::vector<diagnosis::NodeChange>> nodes_of(
     const store::reader::TreeView& tree, DomId domid);

@@ -131,7 +131,6 @@ Json device_json(const Device& device, const Diagnosis& diagnosis) {
   add_bytes(json, "name", device.name());
   add_bytes(json, "class", device.device_class);
   add_bytes(json, "id", device.id);
-  add_bytes(json, "name", device.name());
   json["outcome"] = outcome_of(device, diagnosis);
   const auto time = [](const diagnosis::Step& step) {
     return Json(store::reader::format_utc_time(step.mark.time_us));

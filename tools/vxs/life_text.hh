@@ -1,5 +1,5 @@
-// How a life of a VM, times and durations look. `why`, `lives`, `diff --starts` and `report` share
-// it.
+// Formats domain instances, times and durations for `why`, `vms`, `diff --starts` and `report`.
+// Times are in microseconds since 1970.
 #pragma once
 
 #include <cstdint>
@@ -13,26 +13,27 @@
 
 namespace vxs::tools {
 
-/// "777 ms", "4.4 s", "35 min", "12 d".
+/// Formats a duration, for example "777 ms", "4.4 s", "35 min" or "12 d".
 [[nodiscard]] std::string duration(std::int64_t us);
-/// "2026-12-19 22:35:14.328", local.
+/// Formats a local date and time: "2026-12-19 22:35:14.328".
 [[nodiscard]] std::string to_millisecond(std::int64_t time_us);
-/// "22:35:14.328", local.
+/// Formats a local time of day: "22:35:14.328".
 [[nodiscard]] std::string clock_time(std::int64_t time_us);
 
-/// Guests and clients choose states, errors and names of programs. Output escapes all but newlines
-/// and tabs; this does those.
+/// Escapes newlines and tabs, the only control characters that Output does not escape. Use it for
+/// text that guests or clients control, such as states, error messages and program names.
 [[nodiscard]] std::string on_one_line(std::string_view text);
 
-/// What the VM was called in this life; "" if it had no name.
+/// Returns the last name of the instance, or "" if it had none.
 [[nodiscard]] std::string name_of(const diagnosis::Life& life);
-/// "web1 (dom7)", "dom7" for one without a name: what find_vm() understands.
+/// Returns "web1 (dom7)", or "dom7" if the instance had no name. find_vm() accepts both forms.
 [[nodiscard]] std::string label_of(const diagnosis::Life& life);
 [[nodiscard]] std::int64_t begin_of(const diagnosis::Life& life);
-/// When the VM was gone; nothing: it is there.
+/// Returns the time at which the instance was released or its domain path was removed, or nullopt
+/// if neither happened.
 [[nodiscard]] std::optional<std::int64_t> end_of(const diagnosis::Life& life);
 
-/// "connected", "failed" for the device that is the cause, "not_reached", "removed",
+/// Returns "connected", "failed" (the device caused the failure), "not_reached", "removed" or
 /// "not_needed".
 [[nodiscard]] std::string_view outcome_of(const diagnosis::Device& device,
                                           const diagnosis::Diagnosis& diagnosis);

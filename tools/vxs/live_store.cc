@@ -8,7 +8,7 @@
 #include "store/history_reader/vm.hh"
 #include "tools/vxs/context.hh"
 
-extern "C" {  // the header has no guard for C++
+extern "C" {  // xenstore.h has no C++ linkage guard.
 #include <xenstore.h>
 }
 

@@ -1,4 +1,5 @@
-// The store of the running daemon, through libxenstore.
+// Resolves PATH arguments against the running daemon through libxenstore, without using the
+// history.
 #pragma once
 
 #include <string>
@@ -11,16 +12,18 @@
 
 namespace vxs::tools {
 
-/// A path that somebody typed, about what is there or still to come: "/local/domain/7/name", or
-/// "web1:name" in the home of a VM. History may not know that VM yet, so its forms for the past
-/// (store/history_reader/vm.hh) are not understood.
+/// A PATH argument for a node that exists now or may be created later: "/local/domain/7/name", or
+/// "web1:name" relative to a VM's domain path. The VM may not be in the history yet, so the syntax
+/// for past instances (store/history_reader/vm.hh) is not supported.
 struct LivePath {
-  std::string vm{};  ///< "web1", "web1/7", "7", "dom7"; "": the path is absolute
-  std::string path;  ///< canonical; of a VM what follows its home: "", "/device/vif/0/state"
+  std::string vm{};  ///< "web1", "web1/7", "7" or "dom7"; empty if `path` is absolute.
+  /// The canonical path. If `vm` is set, only the part after its domain path, such as "" or
+  /// "/device/vif/0/state".
+  std::string path;
 };
-/// Errors: kUsage.
+/// Parses a PATH argument without looking up the VM. Errors: kUsage.
 [[nodiscard]] store::reader::ReadResult<LivePath> parse_live_path(std::string_view text);
-/// The home of such a VM; "" if it is not there.
+/// Returns the domain path of `vm` (see LivePath::vm), or "" if no such VM exists.
 [[nodiscard]] std::string find_home(xs_handle* store, const std::string& vm);
 
 }  // namespace vxs::tools

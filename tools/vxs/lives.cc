@@ -1,4 +1,4 @@
-// vxs lives
+// `vxs vms`: lists current and past domain instances.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -30,7 +30,8 @@ using diagnosis::Life;
 
 constexpr std::string_view kHomes = "/local/domain/";
 
-/// "crashed", "destroyed by xl", "" for a VM that runs.
+/// Describes the state of an instance, such as "crashed" or "destroyed by xl". Returns "" for a
+/// running VM.
 std::string end_text(const Life& life, bool is_gone) {
   std::string text;
   if (life.shut_down) {
@@ -51,8 +52,8 @@ std::string end_text(const Life& life, bool is_gone) {
   return life.released ? "destroyed" : "removed";
 }
 
-/// Toolstacks may leave the empty directory in which a back-end had the VM's devices. That is
-/// nothing.
+/// Removes empty per-VM directories from `paths`. Toolstacks may leave behind the backend directory
+/// that held a VM's devices, and it does not count as an orphaned node.
 void drop_empty_directories(std::vector<std::string>& paths) {
   const std::set<std::string> all(paths.begin(), paths.end());
   std::erase_if(paths, [&](const std::string& path) {
@@ -64,7 +65,7 @@ void drop_empty_directories(std::vector<std::string>& paths) {
   });
 }
 
-/// The paths of which none lies below another, each with how many nodes it has.
+/// Groups `paths` into subtrees and returns the root and the node count of each.
 std::map<std::string, std::size_t> topmost(const std::vector<std::string>& paths) {
   const std::set<std::string, std::less<>> all(paths.begin(), paths.end());
   std::map<std::string, std::size_t> tops;
@@ -82,7 +83,7 @@ struct Row {
   Life life;
   Diagnosis diagnosis;
   bool is_gone = false;
-  std::vector<std::string> left;  ///< paths that outlived the VM
+  std::vector<std::string> left;  ///< Nodes that remained after the VM was destroyed.
 };
 
 std::string devices_text(const Row& row) {
@@ -135,7 +136,7 @@ class Lives {
     return context_.out.open() && (options_.limit == 0 || count_ < options_.limit);
   }
 
-  /// Unless it was shown.
+  /// Reads and prints an instance, unless it was already processed or does not match the options.
   reader::ReadResult<void> show(const LifePlace& place) {
     const auto known = later_.find(place.domid);
     if (known != later_.end() && place.seq >= known->second.from) return {};
@@ -157,7 +158,9 @@ class Lives {
     return {};
   }
 
-  /// What is left of a life is what the next one of its domid found, or what is there now.
+  /// Determines whether the instance has ended and which nodes it orphaned. These are the nodes
+  /// that the next instance with the same domid inherited or, if there is none, the nodes that
+  /// still exist.
   reader::ReadResult<void> add_end(Row& row) {
     const Life& life = row.life;
     const auto later = later_.find(life.domid);
@@ -177,7 +180,8 @@ class Lives {
     return {};
   }
 
-  /// Not what a late script wrote for one that was gone, or somebody by hand.
+  /// Distinguishes a real VM from stray nodes that were written manually, or by a late script after
+  /// the VM was destroyed.
   [[nodiscard]] static bool is_vm(const Row& row) {
     return row.life.introduced || !name_of(row.life).empty() || !row.diagnosis.devices.empty();
   }
@@ -234,7 +238,8 @@ class Lives {
     }
     std::int64_t end = end_of(row.life).value_or(row.life.until_us);
     if (row.is_gone && !end_of(row.life) && !row.life.changes.empty()) {
-      end = row.life.changes.back().mark.time_us;  // nothing says when: another has its domid
+      // The domid was reused but no end is recorded, so use the time of the last change.
+      end = row.life.changes.back().mark.time_us;
     }
     std::string how = end_text(row.life, row.is_gone);
     if (how.empty()) how = "running";
@@ -263,11 +268,12 @@ class Lives {
   Context& context_;
   const LivesOptions& options_;
   const reader::Repository& repository_;
-  std::optional<reader::VmLife> by_uuid_;  ///< set if the VM was given by its UUID
+  std::optional<reader::VmLife> by_uuid_;  ///< Set if the VM was given by its UUID.
   reader::CommitHead newest_;
-  std::map<DomId, Later> later_;  ///< the life after the one that is looked for
+  /// For each domid, the instance that followed the one being processed.
+  std::map<DomId, Later> later_;
   std::uint64_t count_ = 0;
-  std::string date_;  ///< of the line before
+  std::string date_;  ///< Date of the previous row.
 };
 
 }  // namespace

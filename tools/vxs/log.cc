@@ -1,4 +1,4 @@
-// vxs log
+// `vxs log`: lists the changes in the history, optionally following new ones.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -22,7 +22,7 @@
 namespace vxs::tools {
 namespace {
 
-/// What --follow shows of the past when nothing else is asked for, as tail does.
+/// Number of past entries that --follow prints if no limit or start is given, as in tail(1).
 constexpr std::uint64_t kFollowBacklog = 10;
 
 class Log {
@@ -72,7 +72,7 @@ class Log {
  private:
   [[nodiscard]] bool going() const { return context_.out.open() && !error_; }
 
-  /// Visits the entries that match all that was asked for.
+  /// Visits the entries that satisfy both `filter` and the matcher.
   reader::ReadResult<void> walk(const store::ObjectId& head, const reader::LogFilter& filter,
                                 const std::function<bool(const reader::LogEntry&)>& visit) {
     reader::ReadResult<bool> matches;
@@ -103,7 +103,8 @@ class Log {
     // There may be millions, so ordinary commits are read again instead of being held in memory.
     struct Match {
       store::ObjectId id, merge;
-      std::unique_ptr<reader::HistoryCommit> record;  ///< part of a squashed or aggregate commit
+      /// Set for a record of a squashed or aggregate commit.
+      std::unique_ptr<reader::HistoryCommit> record;
     };
     std::vector<Match> matches;
     const auto done = walk(head, filter, [&](const reader::LogEntry& entry) {
@@ -122,7 +123,8 @@ class Log {
     return matches.size();
   }
 
-  /// Prints what is new up to `head`, oldest first; the last `limit` only unless that is 0.
+  /// Prints the new entries up to `head`, oldest first, and advances `filter` past them. If `limit`
+  /// is not 0, only the last `limit` entries are printed. Returns false on error.
   bool catch_up(const store::ObjectId& head, reader::LogFilter& filter, std::uint64_t limit) {
     const auto shown = print_oldest_first(head, filter, limit);
     const auto newest = reader::read_commit_head(repository_, head);
@@ -162,7 +164,7 @@ class Log {
   }
 
   void print_changes(const reader::LogEntry& entry) {
-    if (entry.commit.seq() == 0) return;  // a split: files moved, no node changed
+    if (entry.commit.seq() == 0) return;  // A split commit moves files but changes no node.
     if (entry.commit.fold) return write_listed(context_.out, entry.commit);
     const auto done =
         commit_changes(repository_, entry.commit, filter_.path.empty() ? "/" : filter_.path,
@@ -192,7 +194,7 @@ class Log {
   std::optional<reader::ReadError> error_;
 };
 
-/// A pattern, which may be in the home of a VM too: "web1:device/*/0/state".
+/// Resolves a glob pattern, which may be relative to a VM's domain path: "web1:device/*/0/state".
 reader::ReadResult<Place> find_pattern(const reader::Repository& repository,
                                        const store::ObjectId& head, const std::string& text) {
   const std::size_t colon = text.rfind(':');
@@ -225,7 +227,8 @@ reader::ReadResult<std::vector<Place>> find_places(const reader::Repository& rep
   return places;
 }
 
-/// While a pin has no commits of its own, the whole history is before it.
+/// With --pin, limits the log to the ten minutes before the pin. Otherwise a pin that has no
+/// commits of its own yet would show the entire earlier history.
 reader::ReadResult<void> begin_with_pin(const reader::Repository& repository,
                                         const std::string& pin, reader::LogFilter& filter) {
   constexpr std::int64_t kBeforePinUs = 600'000'000;
@@ -251,8 +254,8 @@ reader::ReadResult<void> set_once(std::string& option, const std::string& value,
   return {};
 }
 
-/// Applies one operand to `options`. It is the first of these that fits: -COUNT, a range, a
-/// sequence number, HEAD or a time, a VM, any other revision, a path.
+/// Applies one operand to `options`. The interpretations are tried in this order: -COUNT; a range;
+/// a sequence number, HEAD or a time; a VM; any other revision; a path.
 reader::ReadResult<void> apply_operand(const reader::Repository& repository,
                                        const std::string& text, LogOptions& options) {
   using Kind = reader::ReadError::Kind;
@@ -272,7 +275,8 @@ reader::ReadResult<void> apply_operand(const reader::Repository& repository,
   }
   const auto plain = reader::parse_moment(text);
   if (plain && plain->kind != reader::Moment::Kind::kCommit) return set_end(text);
-  const bool has_ancestry = text.find_first_of("^~") < text.find('@', 1);  // not of VM@REV
+  // A "^" or "~" after the "@" of VM@REV belongs to the VM argument.
+  const bool has_ancestry = text.find_first_of("^~") < text.find('@', 1);
   if (!text.starts_with('/') && !has_ancestry && text.find_first_of(":*") == std::string::npos) {
     const auto vm = find_vm(repository, text);
     if (vm) return set_once(options.vm, text, "VM", text);
@@ -318,7 +322,7 @@ int run(Context& context, const LogOptions& given) {
   auto places = find_places(*repository, options.paths);
   if (!places) return report(context, places.error());
   if (places->size() == 1 && places->front().path.find('*') == std::string::npos) {
-    // The trees tell where one path changed, without a look at each commit.
+    // Changes to a single path can be found by comparing trees, without parsing every commit.
     filter.path = places->front().path;
     narrow(filter, places->front().vm.from, places->front().vm.to);
     if (options.op.empty() && options.value.empty()) places->clear();

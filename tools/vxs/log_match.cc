@@ -19,9 +19,9 @@ namespace {
 
 using Kind = store::CommitKey::Kind;
 
-constexpr std::string_view kCut = "…";  // of a value that is longer than a commit shows
+constexpr std::string_view kCut = "…";  // Ends a value that the commit message truncates.
 
-/// Only names, not domids: 812 is a process.
+/// A numeric --by argument is a process ID, never a domid.
 bool is_number(std::string_view text) {
   return text.find_first_not_of("0123456789") == std::string_view::npos;
 }
@@ -92,14 +92,15 @@ reader::ReadResult<LogMatch> LogMatch::make(const reader::Repository& repository
     match.about_ = *vm;
   }
   if (options.by.empty() || is_number(options.by)) return match;
-  // "xl" is no VM of the past: who means one says web1/7.
+  // A bare name such as "xl" is not looked up among past VMs. To select a past VM, the user must
+  // include its domid, as in "web1/7".
   const auto vm = find_vm(repository, options.by, reader::parse_vm_label(options.by).has_value());
   if (vm) {
     match.by_vm_ = *vm;
   } else if (vm.error().kind == reader::ReadError::Kind::kUnreadable) {
     return tl::make_unexpected(vm.error());
   }
-  return match;  // else it is a command
+  return match;  // Without a matching VM, --by is only a command name.
 }
 
 bool LogMatch::is_by(const reader::HistoryCommit& commit) const {
@@ -161,7 +162,8 @@ reader::ReadResult<bool> LogMatch::matches_grep(const reader::HistoryCommit& com
 bool LogMatch::may_be_about(const store::CommitKey& key) const {
   if (key.kind == Kind::kLife) return key.text == std::to_string(about_->domid);
   if (!key.is_node()) return false;
-  // What came or went as a whole, and is no other VM's, may have had its nodes.
+  // A subtree that was created or removed as a whole may have contained nodes of the VM, unless it
+  // belongs to another VM.
   return concerns(key.text, about_->domid) ||
          (key.kind == Kind::kAll && store::parse_xen_path(key.text).domid.value_or(0) == 0);
 }
@@ -192,7 +194,7 @@ bool LogMatch::may_be_at(const store::CommitKey& key) const {
     if (star == std::string::npos) return store::may_touch(key, place.path);
     if (!key.is_node()) return false;
     if (protocol::path_glob_matches(place.path, key.text)) return true;
-    // What came or went as a whole may have had such nodes below it.
+    // A subtree that was created or removed as a whole may have contained matching nodes.
     const bool is_above = place.path.find("**") != std::string::npos || key.text == "/" ||
                           std::ranges::count(key.text, '/') < std::ranges::count(place.path, '/');
     const std::string_view known = std::string_view(place.path).substr(0, star);

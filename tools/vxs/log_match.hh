@@ -1,5 +1,5 @@
-// What `vxs log` is asked for beyond a path and a time: --by, --op, --value, several paths,
-// patterns.
+// Implements the filters of `vxs log` that LogFilter does not cover: --by, --op, --value, --vm,
+// --grep, multiple paths and glob patterns.
 #pragma once
 
 #include <regex.h>
@@ -22,19 +22,22 @@ namespace vxs::tools {
 
 class LogMatch {
  public:
-  /// `places`: paths or patterns (protocol/path_glob.hh), of which one has to fit; none: all do.
-  /// Errors: as find_vm(); kUsage for an invalid --grep.
+  /// Creates a matcher. A commit must touch at least one of `paths`, which may be glob patterns
+  /// (protocol/path_glob.hh); an empty list matches all commits. `repository` must outlive the
+  /// matcher. Errors: those of find_vm(), and kUsage for an invalid --grep.
   [[nodiscard]] static reader::ReadResult<LogMatch> make(const reader::Repository& repository,
                                                          const LogOptions& options,
                                                          std::vector<Place> places);
 
-  /// What commits that fit can be found by (LogFilter::wants). This object outlives the result.
+  /// Returns index predicates that preselect candidate commits (see LogFilter::wants). The
+  /// predicates refer to this object, which must outlive them.
   [[nodiscard]] std::vector<store::KeyTest> keys() const;
 
-  /// Reads trees only where the commit does not list all that it did. Errors: kUnreadable.
+  /// Whether the commit passes all filters. Trees are read only if the commit message does not list
+  /// every change in full. Errors: kUnreadable.
   [[nodiscard]] reader::ReadResult<bool> matches(const reader::HistoryCommit& commit) const;
 
-  /// The VM of --vm; nothing: there is none.
+  /// Returns the instance selected by --vm, or nullopt without that option.
   [[nodiscard]] const std::optional<reader::VmLife>& about() const noexcept { return about_; }
 
  private:
@@ -43,7 +46,7 @@ class LogMatch {
   [[nodiscard]] bool may_be_at(const store::CommitKey& key) const;
   [[nodiscard]] bool may_be_op(const store::CommitKey& key) const;
   [[nodiscard]] bool may_be_about(const store::CommitKey& key) const;
-  /// Whether the commit is about the VM of --vm, or there is none.
+  /// Whether the commit affects the VM selected by --vm. Always true without that option.
   [[nodiscard]] reader::ReadResult<bool> is_about(const reader::HistoryCommit& commit) const;
   /// Whether --grep matches the subject, or the path or new value of a changed node.
   [[nodiscard]] reader::ReadResult<bool> matches_grep(const reader::HistoryCommit& commit) const;
@@ -53,7 +56,7 @@ class LogMatch {
   std::vector<Place> places_;
   std::string by_, op_, value_;
   std::optional<reader::VmLife> by_vm_, about_;
-  std::shared_ptr<regex_t> grep_;  ///< null without --grep
+  std::shared_ptr<regex_t> grep_;  ///< Null without --grep.
 };
 
 }  // namespace vxs::tools

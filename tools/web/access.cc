@@ -15,7 +15,8 @@ bool is_same_word(std::string_view a, std::string_view b) {
   return a.size() == b.size() && ::strncasecmp(a.data(), b.data(), a.size()) == 0;
 }
 
-/// "localhost:8642", "127.0.0.1", "[::1]:8642".
+/// Whether a Host header is a loopback name with an optional port: "localhost:8642", "127.0.0.1" or
+/// "[::1]:8642".
 bool is_loopback(std::string_view host) {
   constexpr std::array<std::string_view, 3> kNames{"localhost", "127.0.0.1", "[::1]"};
   return std::ranges::any_of(kNames, [&](std::string_view name) {
@@ -26,7 +27,7 @@ bool is_loopback(std::string_view host) {
   });
 }
 
-/// Takes as long whatever differs, so that its time tells nothing.
+/// Compares in constant time, so that timing does not reveal the position of a mismatch.
 bool is_same_secret(std::string_view a, std::string_view b) {
   if (a.size() != b.size()) return false;
   unsigned char difference = 0;

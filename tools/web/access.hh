@@ -1,5 +1,6 @@
-// Who may ask. Other pages in the operator's browser can send requests to an address of this
-// machine, and other programs on it can connect to a port.
+// Access control for the web UI. Listening locally is not sufficient: other websites open in the
+// administrator's browser can send requests to a local address, and other local programs can
+// connect to a TCP port.
 #pragma once
 
 #include <optional>
@@ -8,29 +9,31 @@
 
 namespace vxs::web {
 
-/// What a request says of itself. "" is a header that is missing.
+/// The parts of an HTTP request that access control uses. A missing header is an empty string. The
+/// views must not outlive the request.
 struct Caller {
-  bool only_reads = false;  ///< GET or HEAD
+  bool only_reads = false;  ///< The method is GET or HEAD.
   std::string_view host;    ///< Host
   std::string_view site;    ///< Sec-Fetch-Site
   std::string_view origin;  ///< Origin
 };
 
 struct Refusal {
-  int status = 0;  ///< of HTTP
+  int status = 0;  ///< HTTP status code.
   const char* text = "";
 };
 
-/// Rules for all that is served: it is only read; the name by which the browser knows this server
-/// is one of its own machine, so that no other name can be made to point here (DNS rebinding); and
-/// no page from elsewhere asks.
+/// Applies the checks that every request must pass, and returns nullopt if the request is allowed.
+/// The method must be read-only, the Host header must be a loopback name (to prevent DNS
+/// rebinding), and the request must not be cross-origin.
 [[nodiscard]] std::optional<Refusal> refuse(const Caller& caller);
 
-/// Whether an Authorization header has the token, which all needs that tells something of the host.
+/// Whether an Authorization header contains the bearer token. The token is required for every
+/// request that returns data about the host.
 [[nodiscard]] bool has_token(std::string_view authorization, std::string_view token);
 
-/// 128 bits that nobody can guess, as 32 hexadecimal digits. Throws std::system_error if the kernel
-/// has none.
+/// Returns 128 cryptographically random bits as 32 hexadecimal digits. Throws std::system_error if
+/// getrandom() fails.
 [[nodiscard]] std::string make_token();
 
 }  // namespace vxs::web

@@ -17,11 +17,11 @@ namespace {
 
 constexpr std::size_t kPiece = 32 << 10;
 constexpr std::size_t kLongestComplaint = 4 << 10;
-/// An answer that waits for something to happen sends an empty line as often. So a reader that is
-/// gone is noticed, and the reader notices a server that is gone.
+/// Interval at which a response sends an empty line, so that each side notices if the other has
+/// disconnected.
 constexpr timeval kSilence{5, 0};
-/// Until then a stream may send nothing but empty lines, and evhttp ends a connection on which its
-/// reader sends nothing.
+/// Connection timeout while the child runs. It is long because evhttp closes a connection on which
+/// the client sends nothing, even while a response is being streamed.
 constexpr int kDay = 86'400;
 constexpr int kUsualPatience = 50;
 
@@ -36,7 +36,8 @@ Pipe make_pipe() {
   return {process::Descriptor(ends[0]), process::Descriptor(ends[1])};
 }
 
-/// This program once more, which is the same one after an upgrade, too.
+/// Spawns another vxs process. /proc/self/exe refers to the running binary even after a package
+/// upgrade.
 pid_t start(std::vector<std::string> words, int output, int complaints) {
   std::vector<char*> arguments;
   for (std::string& word : words) arguments.push_back(word.data());
@@ -61,7 +62,7 @@ int wait_for(pid_t child) {
   return status;
 }
 
-/// Of HTTP, for an exit code of vxs (tools/vxs/exit_code.hh).
+/// Maps a vxs exit code (tools/vxs/exit_code.hh) to an HTTP status.
 int status_of(int exit_code) {
   constexpr std::array<int, 3> kStatuses{200, 404, 400};
   const auto index = static_cast<std::size_t>(exit_code);
@@ -133,8 +134,8 @@ void Answer::take_complaint() {
   if (!output_) finish();
 }
 
-/// The next piece is read when this one is with the kernel: a slow reader slows vxs down, and
-/// nothing piles up here.
+/// Sends one chunk. The next chunk is read only after this one has been written to the socket, so a
+/// slow client slows the child down and no output accumulates in the server.
 void Answer::send(std::string_view bytes) {
   if (!has_begun_) evhttp_send_reply_start(request_, HTTP_OK, "OK");
   has_begun_ = true;
@@ -188,7 +189,7 @@ void Answer::finish() {
 }
 
 void Answer::lose_caller() {
-  // evhttp has taken the request off its connection. Without one, this only frees it.
+  // evhttp has already detached the request from its connection, so this only frees it.
   evhttp_send_reply_end(std::exchange(request_, nullptr));
   std::exchange(done_, nullptr)();
 }

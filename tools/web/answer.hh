@@ -1,4 +1,4 @@
-// One answer: a vxs that runs, and whose output goes to who asked, as it comes.
+// Serves one API request by running vxs as a child process and streaming its output to the client.
 #pragma once
 
 #include <sys/types.h>
@@ -15,18 +15,21 @@ struct evhttp_request;
 
 namespace vxs::web {
 
-/// The reply is what `vxs --json` prints: lines of JSON. What it says on stderr follows as one more
-/// object, {"error": …} if it failed and else {"note": …}. The status of HTTP tells how it failed,
-/// if it did so before it printed anything. Who does not read is waited for; when they are gone,
-/// vxs ends. One thread: that of `base`.
+/// The response body is the JSON Lines output of `vxs --json`. Anything that the child writes to
+/// stderr is appended as a final object: {"error": ...} if it failed, otherwise {"note": ...}. If
+/// the child fails before any output has been sent, the HTTP status also reflects the failure.
+///
+/// A slow client applies backpressure to the child, and the child is killed when the client
+/// disconnects. Not thread-safe: use it only on the thread that runs `base`.
 class Answer {
  public:
-  /// `words` begin with the program. `done` is called once, with the reply complete or nobody there
-  /// to read it; this object may be destroyed in it. Throws std::system_error if no process can be
-  /// started; the request is the caller's then.
+  /// Starts the child. `args` includes the program name. `on_done` is called once, when the
+  /// response is complete or the client has disconnected, and may destroy this object. Throws
+  /// std::system_error if the child cannot be started, in which case the caller remains responsible
+  /// for `request`.
   Answer(event_base* base, evhttp_request* request, std::vector<std::string> words,
          std::function<void()> done);
-  /// Ends vxs if it runs still.
+  /// Kills the child if it is still running.
   ~Answer();
   Answer(const Answer&) = delete;
   Answer& operator=(const Answer&) = delete;
@@ -37,17 +40,17 @@ class Answer {
   void send(std::string_view bytes);
   void finish();
   void lose_caller();
-  /// How vxs ended, as the last line of the reply; "" if there is nothing to say.
+  /// Returns the final "error" or "note" line of the response, or "" if none is needed.
   [[nodiscard]] std::string last_line(int exit_code) const;
 
-  evhttp_request* request_;  ///< nullptr: answered, or nobody is there to read it
+  evhttp_request* request_;  ///< Null once the response is complete or the client has disconnected.
   std::function<void()> done_;
   pid_t child_ = 0;
   process::Descriptor output_, complaints_;
   Event output_ready_, complaint_ready_, silence_;
   std::string complaint_;
   bool has_begun_ = false;
-  bool is_sending_ = false;  ///< the last piece is not with the kernel yet
+  bool is_sending_ = false;  ///< The last chunk has not yet been written to the socket.
 };
 
 }  // namespace vxs::web

@@ -1,4 +1,4 @@
-// The files of page/, which are part of the program.
+// The static files of the web UI (page/), which are embedded in the executable.
 #pragma once
 
 #include <span>
@@ -7,7 +7,7 @@
 namespace vxs::web {
 
 struct Asset {
-  std::string_view name;  ///< "lives.js"
+  std::string_view name;  ///< File name, such as "app.js".
   std::string_view bytes;
 };
 [[nodiscard]] std::span<const Asset> assets();

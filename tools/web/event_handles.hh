@@ -1,4 +1,4 @@
-// Owners of libevent's objects.
+// RAII handles for libevent objects.
 #pragma once
 
 #include <event2/buffer.h>

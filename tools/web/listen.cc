@@ -61,7 +61,8 @@ Result listen_at_port(const std::string& address, std::uint16_t port) {
   process::Descriptor socket(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   const int yes = 1;
   ::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
-  // Connections inherit it. Without it the end of each answer waits 40 ms for an acknowledgement.
+  // Accepted connections inherit TCP_NODELAY. Without it, the end of each response waits 40 ms for
+  // a delayed ACK.
   ::setsockopt(socket.get(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
   socklen_t size = sizeof name;
   auto* const bytes = reinterpret_cast<sockaddr*>(&name);

@@ -1,5 +1,5 @@
-// Where `vxs web` listens: a unix socket that only its user may use, or a port of this machine
-// alone.
+// Creates the listening socket of `vxs web`: either a Unix socket that only its owner can access,
+// or a loopback TCP port.
 #pragma once
 
 #include <string>
@@ -12,12 +12,13 @@ namespace vxs::web {
 
 struct Listener {
   process::Descriptor socket;
-  std::string path;  ///< of a unix socket
-  int port = 0;      ///< of TCP; 0: it is a unix socket
+  std::string path;  ///< Path of the Unix socket; empty for TCP.
+  int port = 0;      ///< TCP port; 0 for a Unix socket.
 };
 
-/// `address`: an absolute path, or "127.0.0.1:PORT"; port 0 is any that is free. A socket that a
-/// server before left behind is replaced. Error: a sentence that says what to do.
+/// Listens on `address`, which is an absolute socket path, "127.0.0.1:PORT" or "localhost:PORT".
+/// Port 0 selects any free port. A stale socket left by a previous server is replaced. On failure,
+/// returns a message for the user.
 [[nodiscard]] tl::expected<Listener, std::string> listen_at(const std::string& address);
 
 }  // namespace vxs::web

@@ -6,13 +6,13 @@
 namespace vxs::web {
 namespace {
 
-/// Names are separated by spaces.
+/// An API endpoint and the parameters that it accepts. Lists are space-separated.
 struct Question {
   std::string_view name;
   std::string_view options{};   ///< limit=20 becomes --limit=20
   std::string_view flags{};     ///< patch=1 becomes --patch
-  std::string_view operands{};  ///< in the order in which vxs wants them
-  std::string_view words{};     ///< of vxs, where they are not the name
+  std::string_view operands{};  ///< Positional arguments, in command-line order.
+  std::string_view words{};     ///< The vxs subcommand, if it differs from `name`.
 };
 
 constexpr std::array kQuestions{
@@ -61,7 +61,7 @@ std::optional<std::vector<std::string>> words_of(std::string_view command, const
     words.emplace_back(word);
   }
   for (const auto& [name, value] : fields) {
-    // An argument of a program ends at its first zero byte.
+    // A NUL byte would truncate the argument.
     if (value.find('\0') != std::string::npos) return std::nullopt;
     if (has(question->options, name)) {
       words.push_back("--" + name + '=' + value);

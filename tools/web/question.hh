@@ -1,4 +1,5 @@
-// What the page may ask: addresses that stand for commands of vxs, of those that only read.
+// Translates the web UI's API queries into vxs command lines. Only an allowlist of read-only
+// commands and options is available.
 #pragma once
 
 #include <optional>
@@ -9,12 +10,13 @@
 
 namespace vxs::web {
 
-/// The fields of an address's query, decoded, in order.
+/// The decoded parameters of a URL's query string, in order.
 using Fields = std::vector<std::pair<std::string, std::string>>;
 
-/// The words of vxs that `command?fields` stands for, without common options: "log" and {limit,
-/// 20}, {path, /a} are `log --limit=20 -- /a`. Whatever a field holds, it is one value and no
-/// option. Nothing: there is no such question, or no such field in it.
+/// Returns the vxs arguments for `/api/<command>?<params>`, without global options. For example,
+/// "log" with limit=20 and path=/a becomes `log --limit=20 -- /a`. A parameter value is always
+/// passed within a single argument and cannot inject an option. Returns nullopt if the command or a
+/// parameter is unknown, or if a value contains a NUL byte.
 [[nodiscard]] std::optional<std::vector<std::string>> words_of(std::string_view command,
                                                                const Fields& fields);
 

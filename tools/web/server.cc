@@ -17,15 +17,16 @@
 namespace vxs::web {
 namespace {
 
-/// A browser asks six at once. Each is a process.
+/// Limit on concurrent API requests, each of which runs a process. A browser makes up to six at a
+/// time.
 constexpr std::size_t kMostAnswers = 24;
-constexpr ev_ssize_t kMostHeaders = 32
-                                    << 10;  // a path has up to 3 KB, and an address thrice as many
-constexpr ev_ssize_t kMostBody = 4 << 10;   // nobody has one to send
+/// A Xenstore path can be 3 KiB long, and percent-encoding can triple its length.
+constexpr ev_ssize_t kMostHeaders = 32 << 10;
+constexpr ev_ssize_t kMostBody = 4 << 10;  // No valid request has a body.
 constexpr std::string_view kApi = "/api/";
 
-/// Guests write what is shown. Even if one of their texts became part of the page, it could not run
-/// anything or send anything away.
+/// Guests control much of the displayed text. This policy ensures that even text injected into the
+/// page cannot run scripts or exfiltrate data.
 constexpr const char* kPolicy =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
@@ -40,7 +41,7 @@ void add_headers(evhttp_request* request, const char* type) {
            {"Referrer-Policy", "no-referrer"},
            {"Cross-Origin-Resource-Policy", "same-origin"},
            {"Cross-Origin-Opener-Policy", "same-origin"},
-           // Values may be secrets, which a browser would keep on its disk.
+           // Values may contain secrets, which must not end up in the browser's disk cache.
            {"Cache-Control", "no-store"}}) {
     evhttp_add_header(headers, name, value);
   }
@@ -110,7 +111,7 @@ Server::Server(process::Descriptor listener, std::string token, std::vector<std:
   if (evhttp_accept_socket(http_.get(), listener.get()) != 0) {
     throw std::runtime_error("cannot start the web server: libevent rejected the listening socket");
   }
-  (void)listener.release();  // evhttp closes it
+  (void)listener.release();  // evhttp now owns the socket.
 }
 
 void Server::run() {

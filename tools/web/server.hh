@@ -1,4 +1,5 @@
-// The server behind `vxs web`: the files of page/, and under /api/ the questions of question.hh.
+// The HTTP server of `vxs web`. It serves the static files in page/, and the queries defined in
+// query.hh under /api/. It is single-threaded.
 #pragma once
 
 #include <map>
@@ -13,8 +14,9 @@ namespace vxs::web {
 
 class Server {
  public:
-  /// `listener`: a socket that listens. `token`: what questions have to bring (access.hh). `vxs`:
-  /// how the command that answers begins, up to its options for all questions.
+  /// Takes ownership of the listening socket `listener`. API requests must present `token` (see
+  /// access.hh). `base_args` is the start of each child's command line: the program name and the
+  /// global options. Throws std::runtime_error if libevent cannot be set up.
   Server(process::Descriptor listener, std::string token, std::vector<std::string> vxs);
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
@@ -30,7 +32,9 @@ class Server {
   std::vector<std::string> vxs_;
   EventBase base_;
   HttpServer http_;
-  std::map<const evhttp_request*, Answer> answers_;  ///< destroyed before what they use
+  /// Requests in progress. Declared last, so that they are destroyed before the libevent objects
+  /// that they use.
+  std::map<const evhttp_request*, Answer> answers_;
 };
 
 }  // namespace vxs::web
