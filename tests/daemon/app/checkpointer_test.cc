@@ -19,9 +19,11 @@
 #include "tests/support/patience.hh"
 
 namespace {
-thread_local std::size_t freed = 0;  // blocks, by this thread
-thread_local bool has_memory = false;
-std::atomic<int> others_get = -1;  // blocks, before there is no memory for one; -1: there is
+thread_local std::size_t freed = 0;    // number of blocks freed by this thread
+thread_local bool has_memory = false;  // if set, allocations on this thread never fail
+// Number of allocations that succeed before one throws std::bad_alloc. Negative values disable the
+// fault.
+std::atomic<int> others_get = -1;
 }  // namespace
 
 void* operator new(std::size_t size) {
@@ -72,7 +74,8 @@ class CheckpointerTest : public ::testing::Test {
     EXPECT_FALSE(checkpointer.busy());
   }
   static std::string path(Seq seq) {
-    std::string name(kDirectory);  // appended to, since g++ 12 sees phantoms in a sum under TSan
+    // Uses append() because operator+ triggers a spurious warning in g++ 12 with TSan.
+    std::string name(kDirectory);
     name.append("/checkpoint-").append(18, '0').append(std::to_string(seq));
     return name;
   }
@@ -88,12 +91,12 @@ class CheckpointerTest : public ::testing::Test {
   Checkpointer checkpointer;
 };
 
-TEST_F(CheckpointerTest, ACheckpointCountsOnlyOnceItsSeqIsSafe) {
+TEST_F(CheckpointerTest, CompletesOnlyOnceItsSeqIsDurable) {
   start(42);
   checkpointer.progressed(41);
   EXPECT_FALSE(wait_posted(std::chrono::milliseconds(100)));
   EXPECT_FALSE(env.exists(path(42)));
-  system = {};  // what was captured counts, not what came later
+  system = {};  // the checkpoint must contain the state captured by start()
   checkpointer.progressed(42);
   wait_done();
   EXPECT_TRUE(result->has_value());
@@ -102,15 +105,16 @@ TEST_F(CheckpointerTest, ACheckpointCountsOnlyOnceItsSeqIsSafe) {
   EXPECT_TRUE(loaded.domains.contains(7));
 }
 
-TEST_F(CheckpointerTest, TheLastOneDoesNotWaitForOneThatNeverBecameSafe) {
+TEST_F(CheckpointerTest, FinalCheckpointDoesNotWaitForPendingOne) {
   start(42);
   ASSERT_TRUE(
       checkpointer.write_now(store::CheckpointMeta{.seq = 43, .boot_id = "b"}, world.tree, system));
   EXPECT_EQ(env.names(), std::vector<std::string>{path(43)});
 }
 
-// A full disk cost a capture, a thread and a line in the log every 250 ms.
-TEST_F(CheckpointerTest, Bug_AfterAFailureItRests) {
+// Regression test: on a full disk, the daemon captured the state, started a thread and logged an
+// error every 250 ms.
+TEST_F(CheckpointerTest, Bug_BacksOffAfterFailure) {
   EXPECT_FALSE(checkpointer.resting());
   env.fail(store::test::kAnyChange, 1, ENOSPC, true);
   start(42);
@@ -129,8 +133,9 @@ TEST_F(CheckpointerTest, Bug_AfterAFailureItRests) {
   EXPECT_FALSE(checkpointer.resting());
 }
 
-// std::system_error on the event loop, where nobody catches it.
-TEST_F(CheckpointerTest, Bug_WithoutAThreadItFailsLikeOneThatCannotBeWritten) {
+// Regression test: failure to create the thread threw an uncaught std::system_error on the event
+// loop.
+TEST_F(CheckpointerTest, Bug_ReportsThreadCreationFailureAsError) {
   pthread_attr_t usual;
   ASSERT_EQ(pthread_getattr_default_np(&usual), 0);
   pthread_attr_t impossible;
@@ -153,13 +158,13 @@ TEST_F(CheckpointerTest, Bug_WithoutAThreadItFailsLikeOneThatCannotBeWritten) {
   EXPECT_TRUE(result->has_value());
 }
 
-// std::bad_alloc on the thread ended the daemon, and the next one, which looks for a checkpoint
-// that is due at its start, as well.
-TEST_F(CheckpointerTest, Bug_WithoutMemoryItFailsLikeOneThatCannotBeWritten) {
+// Regression test: std::bad_alloc on the checkpoint thread terminated the daemon. The restarted
+// daemon crashed in the same way, because the checkpoint was still due.
+TEST_F(CheckpointerTest, Bug_ReportsAllocationFailureAsError) {
 #if defined(VXS_TSAN) && defined(__clang__)
-  GTEST_SKIP() << "clang's runtime has an operator new that comes before ours";
+  GTEST_SKIP() << "clang's TSan runtime overrides this test's operator new";
 #endif
-  tasks.reserve(10);  // the loop's
+  tasks.reserve(10);  // so that posting to the event loop does not allocate
   has_memory = true;
   int failed = 0;
   for (int blocks = 0; blocks < 1'000'000; blocks += 1 + blocks / 8) {
@@ -178,11 +183,11 @@ TEST_F(CheckpointerTest, Bug_WithoutMemoryItFailsLikeOneThatCannotBeWritten) {
   }
   has_memory = false;
   EXPECT_GT(failed, 5);
-  EXPECT_TRUE(result->has_value()) << "with all it wants";
+  EXPECT_TRUE(result->has_value()) << "must succeed once no allocation fails";
 }
 
-// A million map nodes were freed on the event loop.
-TEST_F(CheckpointerTest, Bug_TheEndFreesNoWatches) {
+// Regression test: the captured watches, up to a million map nodes, were freed on the event loop.
+TEST_F(CheckpointerTest, Bug_CompletionDoesNotFreeWatchesOnEventLoop) {
   for (int i = 0; i < 1000; ++i) {
     const std::string path = "/a/" + std::to_string(i);
     ASSERT_TRUE(system.apply(store::WatchAdded{.connection = 5, .path = path, .token = "t"}));

@@ -1,4 +1,4 @@
-// SIGHUP for the real daemon: the configuration file is read again (I9).
+// End-to-end tests of reloading the configuration file on SIGHUP (I9).
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -42,7 +42,8 @@ class Hangup : public testing::Test {
  protected:
   void write_file(const std::string& text) const { std::ofstream(file_) << text; }
 
-  /// Below its supervisor, to which the signals go.
+  /// Starts a supervised daemon with `text` as its configuration file. Signals are sent to the
+  /// supervisor.
   void start(const std::string& text, std::vector<std::string> args = {}) {
     write_file(text);
     VxenstoredOptions options;
@@ -53,7 +54,8 @@ class Hangup : public testing::Test {
     daemon_ = std::make_unique<SupervisedDaemon>(options);
   }
 
-  /// What the log says of the configuration once it was read again; `last` is in its last line.
+  /// Sends SIGHUP and returns the log lines about the reload. Waits until they contain `last`,
+  /// which should be part of the last expected line.
   std::string hang_up(const std::string& last) {
     const auto before = daemon_->output().size();
     daemon_->process().signal(SIGHUP);
@@ -74,7 +76,8 @@ class Hangup : public testing::Test {
     return hang_up(last);
   }
 
-  /// Waits until the log has `text` behind `from`, because a thread of its own writes the log.
+  /// Waits until the log contains `text` at or after offset `from`. The log is written
+  /// asynchronously.
   [[nodiscard]] bool says(const std::string& text, std::size_t from = 0) const {
     return eventually([&] { return daemon_->output().find(text, from) != std::string::npos; });
   }
@@ -103,7 +106,7 @@ class Hangup : public testing::Test {
   std::unique_ptr<SupervisedDaemon> daemon_;
 };
 
-TEST_F(Hangup, I9_QuotasOfTheFileBindGuestsAtOnceAndStay) {
+TEST_F(Hangup, I9_ReloadedQuotasApplyImmediatelyAndSurviveCrash) {
   start("[quota]\nwatches = 1\n");
   FakeGuest one = guest(1);
   FakeGuest other = guest(2);
@@ -118,15 +121,15 @@ TEST_F(Hangup, I9_QuotasOfTheFileBindGuestsAtOnceAndStay) {
   EXPECT_EQ(watch(one, "2"), "");
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(watch(one, "3"), "ENOSPC");
-    EXPECT_EQ(watch(other, "2"), "ENOSPC") << "it has a value of its own";
+    EXPECT_EQ(watch(other, "2"), "ENOSPC") << "the per-domain override still applies";
     EXPECT_EQ(global("watches"), "2");
     EXPECT_EQ(global("soft-memory"), "9");
     daemon_->kill_daemon();
   }
 }
 
-// Log rotation sends the same signal: it must not undo what CONTROL quota did.
-TEST_F(Hangup, I9_WhatWasSetAtRunTimeStaysUntilTheFileHasAnotherValue) {
+// Log rotation also sends SIGHUP, and must not undo a `CONTROL quota` command.
+TEST_F(Hangup, I9_RuntimeQuotaPersistsUntilFileValueChanges) {
   start("[quota]\nnodes = 100\n");
   EXPECT_EQ(set_quota({"nodes", "150"}), "");
   EXPECT_THAT(hang_up("no changes in"), HasSubstr(file_));
@@ -135,13 +138,13 @@ TEST_F(Hangup, I9_WhatWasSetAtRunTimeStaysUntilTheFileHasAnotherValue) {
   EXPECT_EQ(global("nodes"), "200");
   daemon_->kill_daemon();
   EXPECT_EQ(global("nodes"), "200");
-  // It is the file's again, and no record stands before what that says at the next start.
+  // The reload cleared the run-time override, so the next start uses the value in the file.
   write_file("[quota]\nnodes = 300\n");
   daemon_->kill_daemon();
   EXPECT_EQ(global("nodes"), "300");
 }
 
-TEST_F(Hangup, I9_TheCommandLineWinsStill) {
+TEST_F(Hangup, I9_CommandLineOverridesReloadedFile) {
   start("[quota]\nnodes = 100\nwatches = 10\n", {"-E", "50"});
   EXPECT_EQ(global("nodes"), "50");
   const std::string said = hang_up("[quota]\nnodes = 200\nwatches = 20\n", "quota.watches");
@@ -150,10 +153,9 @@ TEST_F(Hangup, I9_TheCommandLineWinsStill) {
   EXPECT_EQ(global("watches"), "20");
 }
 
-TEST_F(Hangup, I9_AFileWithAnErrorChangesNothingAndIsNamedWithItsLine) {
+TEST_F(Hangup, I9_InvalidFileChangesNothingAndReportsLine) {
   start("[quota]\nnodes = 100\n");
-  const std::string said =
-      hang_up("[quota]\nnodes = 200\n\nsheep = 3\n", ": " + file_ + ":4: ");
+  const std::string said = hang_up("[quota]\nnodes = 200\n\nsheep = 3\n", ": " + file_ + ":4: ");
   EXPECT_THAT(said, HasSubstr("error: configuration: reload failed"));
   EXPECT_THAT(said, HasSubstr("unknown key 'quota.sheep'"));
   EXPECT_EQ(std::count(said.begin(), said.end(), '\n'), 1) << said;
@@ -179,7 +181,7 @@ TEST_F(Hangup, ReloadChangesLogLevel) {
   EXPECT_TRUE(says("debug: start-up took")) << daemon_->output();
 }
 
-TEST_F(Hangup, I9_WhatNeedsARestartIsNamed) {
+TEST_F(Hangup, I9_ReportsSettingsThatRequireRestart) {
   start("");
   const std::string elsewhere = dir_.path() + "/socket";
   const std::string said =
@@ -192,10 +194,11 @@ TEST_F(Hangup, I9_WhatNeedsARestartIsNamed) {
   EXPECT_EQ(global("nodes"), "7");
 }
 
-// --- a daemon that dies --------------------------------------------------------
+// --- Configuration after a daemon crash ---
 
-// It was started again and again, and never came.
-TEST_F(Hangup, Bug_ADaemonThatDiesBesideABrokenFileIsFollowedByOneWithTheSameConfiguration) {
+// Regression test: with an invalid configuration file, the crashed daemon was restarted in a loop
+// and never came up.
+TEST_F(Hangup, Bug_CrashWithInvalidFileRestartsWithPreviousConfiguration) {
   start("[quota]\nwatches = 7\n");
   (void)hang_up("[quota]\nwatches = 8\n", "quota.watches: 7 -> 8");
   const auto before = daemon_->output().size();
@@ -211,8 +214,9 @@ TEST_F(Hangup, Bug_ADaemonThatDiesBesideABrokenFileIsFollowedByOneWithTheSameCon
   EXPECT_EQ(global("watches"), "9") << daemon_->output();
 }
 
-// What somebody had written for the next restart came with a crash: another socket, an empty state.
-TEST_F(Hangup, Bug_WhatNeedsARestartDoesNotComeWithACrash) {
+// Regression test: settings meant for the next planned restart took effect after a crash, which
+// left the daemon with a different socket or an empty state.
+TEST_F(Hangup, Bug_CrashDoesNotApplyRestartOnlySettings) {
   start("");
   const std::string elsewhere = dir_.path() + "/socket";
   WireClient client(daemon_->socket_path());
@@ -227,7 +231,7 @@ TEST_F(Hangup, Bug_WhatNeedsARestartDoesNotComeWithACrash) {
   }
 }
 
-TEST_F(Hangup, Bug_WhatCanChangeIsKeptAlsoBesideWhatNeedsARestart) {
+TEST_F(Hangup, Bug_ReloadedValuesSurviveCrashDespitePendingRestartOnlySetting) {
   start("");
   (void)hang_up("on-reboot = 'reset'\n[quota]\nnodes = 5000\n", "quota.nodes: 1000 -> 5000");
   write_file("sheep = 3\n");
@@ -237,8 +241,8 @@ TEST_F(Hangup, Bug_WhatCanChangeIsKeptAlsoBesideWhatNeedsARestart) {
   }
 }
 
-// The daemon before had a trace that cannot be opened any more.
-TEST_F(Hangup, Bug_ATraceThatCannotBeOpenedKeepsNobodyDownAfterACrash) {
+// The trace file that the crashed daemon was using can no longer be opened.
+TEST_F(Hangup, Bug_UnopenableTraceFileDoesNotPreventRestartAfterCrash) {
   const std::string logs = dir_.path() + "/logs";
   std::filesystem::create_directory(logs);
   start("[trace]\nfile = '" + logs + "/trace'\n");
@@ -254,15 +258,15 @@ TEST_F(Hangup, Bug_ATraceThatCannotBeOpenedKeepsNobodyDownAfterACrash) {
   EXPECT_EQ(global("nodes"), "1000") << daemon_->output();
 }
 
-// An orderly end and a start are the restart that somebody wants.
-TEST_F(Hangup, AnOrderlyStartTakesTheFileAsItIs) {
+// Unlike a crash, a clean shutdown followed by a start is an intentional restart.
+TEST_F(Hangup, CleanRestartRejectsInvalidFile) {
   start("[quota]\nnodes = 100\n");
   EXPECT_EQ(daemon_->terminate(), 0);
   write_file("sheep = 3\n");
   EXPECT_THROW(daemon_->restart(), std::runtime_error);
 }
 
-TEST_F(Hangup, I9_TheTraceGoesToAnotherFile) {
+TEST_F(Hangup, I9_ReloadSwitchesTraceFile) {
   const std::string first = dir_.path() + "/first";
   const std::string second = dir_.path() + "/second";
   start("[trace]\nfile = '" + first + "'\n");
@@ -273,8 +277,8 @@ TEST_F(Hangup, I9_TheTraceGoesToAnotherFile) {
   EXPECT_THAT(contents(first), Not(HasSubstr("/after v")));
 }
 
-// Its log is syslog's: what counts is what it does.
-TEST(HangupOfTheDaemonForm, I9_ReadsTheFileAgainToo) {
+// In daemon mode the log goes to syslog, so this test checks only the effect of the reload.
+TEST(HangupOfTheDaemonForm, I9_ReloadsConfigurationFile) {
   const TempDir dir("/dev/shm");
   const std::string file = dir.path() + "/vxenstored.toml";
   const std::string socket = dir.path() + "/socket";

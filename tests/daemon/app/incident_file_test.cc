@@ -39,7 +39,7 @@ TEST_F(IncidentFileTest, RestoresAllIncidentsButNoOtherCounter) {
   }
 }
 
-TEST_F(IncidentFileTest, IgnoresADamagedFile) {
+TEST_F(IncidentFileTest, IgnoresDamagedFile) {
   file_.save(losses_);
   const std::string text = support::contents(path_);
   const auto count_in = [&](const std::string& contents) {
@@ -58,7 +58,7 @@ TEST_F(IncidentFileTest, IgnoresADamagedFile) {
   EXPECT_EQ(count_in(text), 1U);
 }
 
-TEST_F(IncidentFileTest, WritesOnlyChangesAndLimitsThePeriodicRate) {
+TEST_F(IncidentFileTest, WritesOnlyChangesAndLimitsPeriodicWrites) {
   file_.save({});
   EXPECT_FALSE(std::filesystem::exists(path_));
   file_.save_if_due(losses_, 5);
@@ -72,7 +72,7 @@ TEST_F(IncidentFileTest, WritesOnlyChangesAndLimitsThePeriodicRate) {
   EXPECT_EQ(reload().floods.count, 5U);
 }
 
-TEST_F(IncidentFileTest, RetriesAFailedWrite) {
+TEST_F(IncidentFileTest, RetriesFailedWrite) {
   std::filesystem::create_directory(path_);
   file_.save(losses_);
   EXPECT_EQ(reload().missed.count, 0U);

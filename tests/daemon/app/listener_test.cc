@@ -1,5 +1,6 @@
-// The socket's file is removed, or another Xenstore daemon binds its own there: who is connected
-// stays, and clients reach this daemon again as soon as nobody else answers.
+// Tests for a socket file that is removed, or replaced by another Xenstore daemon. Existing clients
+// stay connected, and the daemon binds the path again as soon as no other daemon is listening
+// there.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -55,7 +56,7 @@ struct Form {
 class Socket : public testing::Test {
  protected:
   ~Socket() override {
-    if (HasFailure() && daemon_) std::printf("the daemon's log:\n%s\n", daemon_->output().c_str());
+    if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
   }
 
   void start(const Form& form) {
@@ -73,7 +74,8 @@ class Socket : public testing::Test {
 
   [[nodiscard]] std::string socket() const { return daemon_->socket_path(); }
 
-  /// What a new client reads: of our store, of an empty one, or "" where nobody answers.
+  /// Reads /a over a new connection. Returns "ours" from the daemon under test, "ENOENT" from an
+  /// empty store, or "" if the connection fails.
   [[nodiscard]] std::string read_anew() const {
     try {
       WireClient client(socket());
@@ -88,11 +90,11 @@ class Socket : public testing::Test {
   void remove() const { ASSERT_TRUE(std::filesystem::remove(socket())); }
 
   std::shared_ptr<VxenstoredProcess> daemon_;
-  std::shared_ptr<SupervisedDaemon> supervised_;  ///< the same
+  std::shared_ptr<SupervisedDaemon> supervised_;  ///< same object as daemon_, if supervised
   std::optional<WireClient> old_;
 };
 
-const Form kKept{"Kept", true, {}};
+const Form kKept{"Preserved", true, {}};
 constexpr const char* kBoundAgain = "listening on it again";
 constexpr const char* kNotReached = "new clients cannot connect";
 
@@ -101,21 +103,21 @@ class EachSocket : public Socket, public testing::WithParamInterface<Form> {
   void SetUp() override { start(GetParam()); }
 };
 
-TEST_P(EachSocket, A1_ThatIsRemovedIsBoundAgain) {
+TEST_P(EachSocket, A1_RebindsRemovedSocket) {
   for (int times = 1; times <= 2; ++times) {
     remove();
     ASSERT_TRUE(is_ours_again());
-    EXPECT_EQ(read(*old_, "/a"), "ours") << "who was connected stays";
+    EXPECT_EQ(read(*old_, "/a"), "ours") << "existing clients stay connected";
     EXPECT_TRUE(eventually([&] { return count(daemon_->output(), kBoundAgain) >= times; }));
-    EXPECT_EQ(count(daemon_->output(), kBoundAgain), times) << "one line for each time";
+    EXPECT_EQ(count(daemon_->output(), kBoundAgain), times) << "one log line per rebind";
   }
   struct stat status {};
   ASSERT_EQ(::stat(socket().c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 07777U, 0600U);
 }
 
-// The timer alone takes two seconds each time.
-TEST_P(EachSocket, A1_IsLookedAtBySIGHUP) {
+// Without SIGHUP, each round would wait up to two seconds for the periodic check.
+TEST_P(EachSocket, A1_SighupChecksSocketImmediately) {
   const auto begin = std::chrono::steady_clock::now();
   for (int i = 0; i < 8; ++i) {
     remove();
@@ -125,7 +127,7 @@ TEST_P(EachSocket, A1_IsLookedAtBySIGHUP) {
   EXPECT_LT(std::chrono::steady_clock::now() - begin, 12s);
 }
 
-/// A packaged daemon in the same run directory, as Debian's init script starts it.
+/// Runs a stock daemon in the same run directory, as Debian's init script would.
 class Stock {
  public:
   Stock(const std::string& kind, const std::string& rundir)
@@ -143,34 +145,35 @@ class Stock {
   ChildProcess process_;
 };
 
-TEST_P(EachSocket, A1_ThatAStockDaemonReplacedIsNotStolenAndComesBackWhenItEnds) {
+TEST_P(EachSocket, A1_RebindsOnlyAfterStockDaemonExits) {
   int events = 0;
   for (const std::string kind : {"c", "ocaml"}) {
     SCOPED_TRACE(kind);
     Stock stock(kind, daemon_->dir());
-    ASSERT_TRUE(eventually([&] { return read_anew() == "ENOENT"; })) << "an empty store answers";
+    ASSERT_TRUE(eventually([&] { return read_anew() == "ENOENT"; })) << "the stock daemon serves";
     ++events;
     ASSERT_TRUE(eventually([&] { return count(daemon_->output(), kNotReached) == events; }));
     EXPECT_THAT(daemon_->output(),
                 HasSubstr("in use by pid " + std::to_string(stock.process().pid()) + " ("));
     EXPECT_EQ(read(*old_, "/a"), "ours");
-    std::this_thread::sleep_for(4500ms);  // two more looks
-    EXPECT_EQ(read_anew(), "ENOENT") << "it is not stolen from a daemon that answers";
-    EXPECT_EQ(count(daemon_->output(), kNotReached), events) << "one line for each event";
+    std::this_thread::sleep_for(4500ms);  // two more periodic checks
+    EXPECT_EQ(read_anew(), "ENOENT") << "must not steal a running daemon's socket";
+    EXPECT_EQ(count(daemon_->output(), kNotReached), events) << "one log line per replacement";
     stock.process().kill9();
     EXPECT_TRUE(is_ours_again());
     EXPECT_EQ(read(*old_, "/a"), "ours");
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(A1, EachSocket,
-                         testing::Values(kKept,
-                                         Form{"Volatile", true, {"--preserve-connections", "off"}},
-                                         Form{"Alone", false, {}}),
-                         [](const auto& info) { return info.param.name; });
+INSTANTIATE_TEST_SUITE_P(
+    A1, EachSocket,
+    testing::Values(kKept, Form{"NotPreserved", true, {"--preserve-connections", "off"}},
+                    Form{"Unsupervised", false, {}}),
+    [](const auto& info) { return info.param.name; });
 
-// A restart takes the socket from the supervisor: it must not take it for one that clients reach.
-TEST_F(Socket, A1_ThatIsRemovedComesBackWithTheNextDaemonAndTheNextSupervisor) {
+// A restarted daemon inherits the socket from the supervisor, and must not assume that clients can
+// still reach it.
+TEST_F(Socket, A1_RebindsRemovedSocketAfterDaemonOrSupervisorCrash) {
   start(kKept);
   supervised_->hold_down();
   remove();
@@ -182,7 +185,7 @@ TEST_F(Socket, A1_ThatIsRemovedComesBackWithTheNextDaemonAndTheNextSupervisor) {
   ASSERT_EQ(::kill(supervised_->pid(), SIGKILL), 0);
   EXPECT_TRUE(is_ours_again());
   EXPECT_EQ(read(*old_, "/a"), "ours");
-  // The next supervisor is nobody's child.
+  // The replacement supervisor is not a child of this test, so terminate it through the pid file.
   pid_t next = 0;
   ASSERT_TRUE(eventually([&] {
     std::ifstream(daemon_->dir() + "/pid") >> next;
@@ -192,7 +195,7 @@ TEST_F(Socket, A1_ThatIsRemovedComesBackWithTheNextDaemonAndTheNextSupervisor) {
   EXPECT_TRUE(eventually([&] { return ::kill(next, 0) != 0; }));
 }
 
-TEST_F(Socket, A1_ThatWasReplacedIsStillNotOursAfterARestart) {
+TEST_F(Socket, A1_RestartDoesNotStealReplacedSocket) {
   start(kKept);
   Stock stock("c", daemon_->dir());
   ASSERT_TRUE(eventually([&] { return read_anew() == "ENOENT"; }));
@@ -205,8 +208,9 @@ TEST_F(Socket, A1_ThatWasReplacedIsStillNotOursAfterARestart) {
   EXPECT_TRUE(is_ours_again());
 }
 
-// A daemon that was killed while it gave the supervisor another socket left two.
-TEST(Listener, TakesTheSocketThatThePathLeadsTo) {
+// If a daemon is killed while replacing the supervisor's listening socket, its successor inherits
+// both sockets.
+TEST(Listener, SelectsInheritedSocketBoundToPath) {
   const TempDir dir;
   config::Config config;
   config.socket_path = dir.path() + "/socket";
@@ -231,11 +235,11 @@ TEST(Listener, TakesTheSocketThatThePathLeadsTo) {
   inheritance.descriptors.push_back(left("listen-1-2"));
   const auto taken = daemon::Listener(config, nullptr).take(inheritance);
   EXPECT_TRUE(taken.fd);
-  EXPECT_EQ(taken.file, process::SocketFile()) << "clients do not reach it";
+  EXPECT_EQ(taken.file, process::SocketFile()) << "clients cannot reach this socket";
 }
 
-// The C daemon leaves a socket that does not say which file is its own.
-TEST(Listener, Bug_ASocketWithoutFileIsReachedOnlyIfItAnswersAtThePath) {
+// A socket inherited from C xenstored does not record the file that it is bound to.
+TEST(Listener, Bug_UnidentifiedSocketIsReachableOnlyIfListeningAtPath) {
   const TempDir dir;
   config::Config config;
   config.socket_path = dir.path() + "/socket";

@@ -38,8 +38,8 @@ class LiveUpdaterTest : public CoreTest {
                                  .ask_for_pass = [] {}}};
 };
 
-// Bug: a disk that hung while a checkpoint was written left `live-update -s` without an answer.
-TEST_F(LiveUpdaterTest, Bug_H5_ACheckpointThatHangsIsWaitedForAsLongAsToldOnly) {
+// Regression test: `live-update -s` never received a reply if the disk hung during a checkpoint.
+TEST_F(LiveUpdaterTest, Bug_H5_TimesOutWaitingForHungCheckpoint) {
   const std::string file = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
   updater.set_patience(1s);
   daemon::Connection& requester = connect();
@@ -47,7 +47,7 @@ TEST_F(LiveUpdaterTest, Bug_H5_ACheckpointThatHangsIsWaitedForAsLongAsToldOnly) 
   const auto begun = std::chrono::steady_clock::now();
   begin(requester, wire::kControl, zstrings({"live-update", "-s", "-t", "1"}));
   EXPECT_TRUE(updater.pass());
-  EXPECT_TRUE(take(requester).empty()) << "it waits";
+  EXPECT_TRUE(take(requester).empty()) << "the reply is still pending";
   while (updater.pass() && std::chrono::steady_clock::now() < begun + support::kPatience) {
     std::this_thread::sleep_for(5ms);
   }
@@ -56,7 +56,7 @@ TEST_F(LiveUpdaterTest, Bug_H5_ACheckpointThatHangsIsWaitedForAsLongAsToldOnly) 
   EXPECT_EQ(answer[0], "Timed out writing a checkpoint before the update.");
   EXPECT_GE(std::chrono::steady_clock::now() - begun, 1s);
   EXPECT_EQ(checkpoints + stops, 0);
-  // The next one finds a disk that works.
+  // The next attempt proceeds once the disk has recovered.
   busy = false;
   ASSERT_EQ(call(requester, wire::kControl, zstrings({"live-update", "-f", file})), "OK");
   begin(requester, wire::kControl, zstrings({"live-update", "-s", "-t", "1"}));
@@ -64,21 +64,22 @@ TEST_F(LiveUpdaterTest, Bug_H5_ACheckpointThatHangsIsWaitedForAsLongAsToldOnly) 
   EXPECT_EQ(checkpoints, 1);
 }
 
-// Bug: -t was the time for the checkpoint, too, so that an update with -t 0 was never possible.
-TEST_F(LiveUpdaterTest, Bug_H5_WithoutTimeForTransactionsTheCheckpointIsWaitedFor) {
+// Regression test: -t also limited the wait for the checkpoint, so an update with -t 0 always
+// failed.
+TEST_F(LiveUpdaterTest, Bug_H5_ZeroTransactionTimeoutStillWaitsForCheckpoint) {
   const std::string file = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
   daemon::Connection& requester = connect();
   ASSERT_EQ(call(requester, wire::kControl, zstrings({"live-update", "-f", file})), "OK");
   begin(requester, wire::kControl, zstrings({"live-update", "-s", "-t", "0"}));
   EXPECT_TRUE(updater.pass());
   EXPECT_TRUE(updater.pass());
-  EXPECT_TRUE(take(requester).empty()) << "it waits";
+  EXPECT_TRUE(take(requester).empty()) << "the reply is still pending";
   busy = false;
   EXPECT_TRUE(updater.pass());
   EXPECT_EQ(checkpoints, 1);
 }
 
-TEST_F(LiveUpdaterTest, H4_WhatWasGivenUpWhileTheCheckpointIsWrittenStopsNobody) {
+TEST_F(LiveUpdaterTest, H4_AbortDuringCheckpointDoesNotStopDaemon) {
   const std::string file = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
   daemon::Connection& requester = connect();
   ASSERT_EQ(call(requester, wire::kControl, zstrings({"live-update", "-f", file})), "OK");

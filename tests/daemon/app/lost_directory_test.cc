@@ -1,5 +1,6 @@
-// Somebody cleans up /run or /var while the daemon serves: the next daemon finds the state all the
-// same. And who follows a daemon in the same directories is not disturbed by its end.
+// Tests for directories under /run or /var that are deleted while the daemon is running. The state
+// must still survive a restart. If another daemon has taken over the directories, shutting down
+// must not modify them.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -37,7 +38,7 @@ struct Place {
 class LostDirectory : public testing::TestWithParam<Place> {
  protected:
   ~LostDirectory() override {
-    if (HasFailure() && daemon_) std::printf("the daemon's log:\n%s\n", daemon_->output().c_str());
+    if (HasFailure() && daemon_) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
   }
   void start(const std::string& history) {
     daemon_ = std::make_unique<SupervisedDaemon>(
@@ -55,7 +56,7 @@ class LostDirectory : public testing::TestWithParam<Place> {
       return found >= times;
     });
   }
-  /// Another daemon made and locked one of its own there.
+  /// Simulates another daemon by atomically replacing `directory` with a new, locked one.
   [[nodiscard]] static process::FileLock take(const std::string& directory) {
     const std::string other = directory + ".other";
     fs::create_directory(other);
@@ -72,11 +73,11 @@ class LostDirectory : public testing::TestWithParam<Place> {
 
 constexpr const char* kAgain = "with the state at #";
 
-TEST_P(LostDirectory, OfTheJournalIsMadeAgainWithTheState) {
+TEST_P(LostDirectory, RecreatesJournalWithCurrentState) {
   start("off");
   std::size_t times = 0;
   for (const bool whole : {true, false, true}) {
-    SCOPED_TRACE(whole ? "the directory" : "what is in it, but for the lock");
+    SCOPED_TRACE(whole ? "remove the directory" : "remove all files except the lock");
     if (whole) support::remove_in_use(daemon_->journal_dir());
     for (const auto& entry :
          whole ? fs::directory_iterator() : fs::directory_iterator(daemon_->journal_dir())) {
@@ -92,8 +93,8 @@ TEST_P(LostDirectory, OfTheJournalIsMadeAgainWithTheState) {
   }
 }
 
-// A toolstack's script and a second start look for them.
-TEST_P(LostDirectory, OfTheStateAndThePidFileAreMadeAgain) {
+// Toolstack scripts and a second daemon instance rely on the pid file and the lock file.
+TEST_P(LostDirectory, RecreatesStateDirectoryAndPidFile) {
   start("on");
   const std::string pid_file = daemon_->dir() + "/pid";
   fs::remove(pid_file);
@@ -107,7 +108,7 @@ TEST_P(LostDirectory, OfTheStateAndThePidFileAreMadeAgain) {
   EXPECT_EQ(pid, daemon_->pid());
 }
 
-TEST_P(LostDirectory, KilledAtOnceItTakesTheStateOfThisBootFromTheHistory) {
+TEST_P(LostDirectory, RecoversFromHistoryIfKilledBeforeJournalIsRecreated) {
   start("on");
   ASSERT_TRUE(eventually([&] {
     return client_->call(kControl, zstrings({"vxs-status"})).payload.find("history-lag: 0\n") !=
@@ -125,7 +126,7 @@ TEST_P(LostDirectory, KilledAtOnceItTakesTheStateOfThisBootFromTheHistory) {
   }));
 }
 
-TEST_P(LostDirectory, OfTheJournalAllowsNoLiveUpdate) {
+TEST_P(LostDirectory, RefusesLiveUpdateWhileJournalIsLost) {
   start("off");
   {
     const process::FileLock other = take(daemon_->journal_dir());
@@ -143,7 +144,7 @@ TEST_P(LostDirectory, OfTheJournalAllowsNoLiveUpdate) {
   EXPECT_EQ(read(*client_, "/after"), "1");
 }
 
-TEST_P(LostDirectory, ThatHasANewOwnerIsLeftAloneAtTheEnd) {
+TEST_P(LostDirectory, ShutdownLeavesFilesOfNewOwnerUntouched) {
   start("on");
   ASSERT_TRUE(eventually([&] { return fs::exists(daemon_->history_dir() + "/refs/heads/main"); }));
   const process::FileLock journal = take(daemon_->journal_dir());

@@ -1,4 +1,4 @@
-// A host whose disk does not take the state directory has a Xenstore all the same.
+// The daemon must serve Xenstore even if the state directory cannot be created or written.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/mount.h>
@@ -20,7 +20,7 @@ using support::zstrings;
 using testing::AllOf;
 using testing::HasSubstr;
 
-/// Mounts of its own: needs root.
+/// Uses a private mount namespace and therefore requires root.
 class NoStateDirectory : public testing::Test {
  protected:
   static void SetUpTestSuite() { test::leave_mount_namespace(); }
@@ -31,11 +31,11 @@ class NoStateDirectory : public testing::Test {
     support::VxenstoredProcess daemon(std::move(options));
     WireClient client(daemon.socket_path());
     EXPECT_EQ(client.call(support::kWrite, zstrings({"/a"}) + "1").error(), "");
-    // The journal is elsewhere.
+    // The journal is not in the state directory, so the data survives a restart.
     daemon.restart();
     WireClient again(daemon.socket_path());
     EXPECT_EQ(again.call(support::kRead, zstrings({"/a"})).payload, "1");
-    EXPECT_EQ(daemon.terminate(), 0);  // and with it the thread that writes the log
+    EXPECT_EQ(daemon.terminate(), 0);  // also flushes the asynchronous log
     if (more.empty()) {
       EXPECT_THAT(daemon.output(), AllOf(HasSubstr(state), HasSubstr("history is disabled")));
     }
@@ -44,31 +44,31 @@ class NoStateDirectory : public testing::Test {
   support::TempDir dir_{"/dev/shm"};
 };
 
-TEST_F(NoStateDirectory, Bug_OnAReadOnlyDisk) {
+TEST_F(NoStateDirectory, Bug_ServesOnReadOnlyDisk) {
   const test::ReadOnlyCover cover(dir_.path());
   expect_serves(dir_.path() + "/state");
   expect_serves(dir_.path() + "/state", {"--history", "off"});
 }
 
-TEST_F(NoStateDirectory, Bug_ThatIsThereAndCannotBeWritten) {
+TEST_F(NoStateDirectory, Bug_ServesIfDirectoryIsNotWritable) {
   std::filesystem::create_directory(dir_.path() + "/state");
   const test::ReadOnlyCover cover(dir_.path());
   expect_serves(dir_.path() + "/state");
 }
 
-TEST_F(NoStateDirectory, Bug_OnAFullDisk) {
-  // Room for the directory, and for no file in it.
+TEST_F(NoStateDirectory, Bug_ServesOnFullDisk) {
+  // Enough inodes for the directory, but not for a file inside it.
   ASSERT_EQ(::mount("vxs-test", dir_.path().c_str(), "tmpfs", 0, "nr_inodes=2"), 0);
   expect_serves(dir_.path() + "/state");
   ASSERT_EQ(::umount2(dir_.path().c_str(), MNT_DETACH), 0);
 }
 
-TEST_F(NoStateDirectory, Bug_NorForATrace) {
+TEST_F(NoStateDirectory, Bug_ServesIfTraceFileCannotBeCreated) {
   const test::ReadOnlyCover cover(dir_.path());
   expect_serves(dir_.path() + "/state", {"--trace-file", dir_.path() + "/trace"});
 }
 
-TEST_F(NoStateDirectory, Bug_BesideAFileOfThatName) {
+TEST_F(NoStateDirectory, Bug_ServesIfPathIsRegularFile) {
   std::ofstream(dir_.path() + "/state") << "a file";
   expect_serves(dir_.path() + "/state");
 }

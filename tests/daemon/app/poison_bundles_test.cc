@@ -38,7 +38,7 @@ class Bundles : public testing::Test {
   PoisonBundles bundles_{*env_, where_};
 };
 
-TEST_F(Bundles, OneSaysWhoAskedWhatAndHowTheDaemonDied) {
+TEST_F(Bundles, ReportContainsClientRequestAndCrashCause) {
   const auto path = bundles_.write(request());
   ASSERT_TRUE(path.has_value()) << path.error().what;
   EXPECT_EQ(*path, where_ + "/20251122T172000Z-17-4");
@@ -52,7 +52,7 @@ TEST_F(Bundles, OneSaysWhoAskedWhatAndHowTheDaemonDied) {
   EXPECT_THAT(text, HasSubstr("payload: /a\\0\\x1b\n"));
 }
 
-TEST_F(Bundles, OnlyTheOwnerMayReadThem) {
+TEST_F(Bundles, ReportsAreReadableOnlyByOwner) {
   const auto path = bundles_.write(request());
   ASSERT_TRUE(path.has_value()) << path.error().what;
   struct stat status {};
@@ -62,7 +62,7 @@ TEST_F(Bundles, OnlyTheOwnerMayReadThem) {
   EXPECT_EQ(status.st_mode & 0777, 0700U);
 }
 
-TEST_F(Bundles, TheOldestMakeRoom) {
+TEST_F(Bundles, DeletesOldestReportsAtLimit) {
   PoisonedRequest one = request();
   for (std::uint64_t i = 0; i < 25; ++i) {
     one.ordinal = 100 + i;
@@ -75,7 +75,7 @@ TEST_F(Bundles, TheOldestMakeRoom) {
   EXPECT_TRUE(kept.back().ends_with("-17-124")) << kept.back();
 }
 
-TEST_F(Bundles, NothingIsWorseThanASentenceWhereTheyCannotBeWritten) {
+TEST_F(Bundles, ReturnsErrorIfDirectoryIsUnusable) {
   EXPECT_TRUE(bundles_.kept().empty());
   { std::ofstream file(where_); }
   const auto path = bundles_.write(request());

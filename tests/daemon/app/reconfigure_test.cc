@@ -1,4 +1,4 @@
-// Each key of the configuration file, and what becomes of a new value while the daemon runs.
+// Tests how a changed value of each configuration key is applied to a running daemon.
 #include "daemon/app/reconfigure.hh"
 
 #include <gmock/gmock.h>
@@ -53,8 +53,8 @@ class Reconfigure : public QuotaTest {
   daemon::LiveUpdater updater_{server.live_update(), nullptr, config_.update_timeout, {}};
 };
 
-// Whoever adds a key decides what SIGHUP does with it.
-TEST_F(Reconfigure, EveryKeyOfTheExampleIsOneAndIsFoundWhenItChanges) {
+// Fails if a key is added without defining how a reload treats it.
+TEST_F(Reconfigure, DetectsChangeOfEveryKeyInExampleFile) {
   const std::map<std::string, std::string> changed{{"run-dir", "'/x'"},
                                                    {"socket", "'/x'"},
                                                    {"pid-file", "'/x'"},
@@ -104,7 +104,7 @@ TEST_F(Reconfigure, EveryKeyOfTheExampleIsOneAndIsFoundWhenItChanges) {
     for (const auto& setting : daemon::settings()) {
       EXPECT_EQ(setting.text(after), setting.text(setting.take ? next : config_)) << setting.name;
     }
-    // Other places follow from these.
+    // These two keys also change the defaults of other paths.
     if (name != "run-dir" && name != "durability") {
       EXPECT_EQ(found.size(), 1U) << name;
     }
@@ -114,7 +114,7 @@ TEST_F(Reconfigure, EveryKeyOfTheExampleIsOneAndIsFoundWhenItChanges) {
   EXPECT_EQ(names, in_example);
 }
 
-TEST_F(Reconfigure, TheManualNamesWhatNeedsARestart) {
+TEST_F(Reconfigure, ManPageListsSettingsThatRequireRestart) {
   const std::string page = source_file("tools/man/vxenstored.toml.5");
   const auto from = page.find("need a restart:");
   ASSERT_NE(from, std::string::npos);
@@ -136,7 +136,7 @@ TEST_F(Reconfigure, TheManualNamesWhatNeedsARestart) {
   EXPECT_EQ(in_manual, fixed);
 }
 
-TEST_F(Reconfigure, QuotasThatTheJournalDoesNotTakeAreTakenTheNextTime) {
+TEST_F(Reconfigure, QuotaChangeRejectedByJournalAppliesOnNextReload) {
   const std::string file = "[quota]\nwatches = 1\n";
   journal.append_errno = ENOSPC;
   take(file);
@@ -150,7 +150,7 @@ TEST_F(Reconfigure, QuotasThatTheJournalDoesNotTakeAreTakenTheNextTime) {
   EXPECT_EQ(watch(guest, "w", "2"), "ENOSPC");
 }
 
-TEST_F(Reconfigure, AGuestThatRestsGoesOnWhenItsLimitAllows) {
+TEST_F(Reconfigure, RaisingLimitUnthrottlesGuest) {
   take("[quota]\noutstanding = 1\n");
   begin(guest, wire::kRead, zstrings({"none"}));
   server.apply_pauses();
@@ -160,13 +160,13 @@ TEST_F(Reconfigure, AGuestThatRestsGoesOnWhenItsLimitAllows) {
   EXPECT_FALSE(rings.paused[5]);
 }
 
-TEST_F(Reconfigure, D15_EventsExpireAfterTheNewTime) {
+TEST_F(Reconfigure, D15_EventsExpireAfterNewTimeout) {
   ASSERT_EQ(watch(guest, "w", "t"), "OK");
   take("[timeout]\nwatch-event = 0\n");
   ASSERT_EQ(write(dom0, "/local/domain/5/w", ""), "OK");
   clock.now_us += 60'000'000;
   std::vector<daemon::Connection*> dirty;
-  server.delivery().take_dirty_rings(dirty);  // the ring was full
+  server.delivery().take_dirty_rings(dirty);  // simulates a full ring
   (void)server.tick();
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 0U);
   take("[timeout]\nwatch-event = 5\n");
@@ -174,24 +174,24 @@ TEST_F(Reconfigure, D15_EventsExpireAfterTheNewTime) {
   EXPECT_EQ(server.delivery().backpressure().losses().expired, 1U);
 }
 
-TEST_F(Reconfigure, TheJournalsBudgetOnlyGrows) {
+TEST_F(Reconfigure, JournalMaxSizeCanOnlyGrow) {
   take("journal-max-size = '300M'\n");
   EXPECT_EQ(config_.journal_budget_bytes, 300U << 20);
   take("journal-max-size = '200M'\n");
   EXPECT_EQ(config_.journal_budget_bytes, 300U << 20);
 }
 
-TEST_F(Reconfigure, OnlyTraceSwitchesThatChangedInTheFileChange) {
+TEST_F(Reconfigure, AppliesOnlyTraceSwitchesChangedInFile) {
   take("[trace]\ncontrol = ['+acc']\n");
   EXPECT_THAT(trace_.settings_text(), HasSubstr("acc: on"));
-  ASSERT_TRUE(trace_.control("+tdb"));  // CONTROL log
+  ASSERT_TRUE(trace_.control("+tdb"));  // as if set by `CONTROL log`
   ASSERT_TRUE(trace_.control("-io"));
   take("[trace]\ncontrol = ['+wrl']\n");
   EXPECT_EQ(trace_.settings_text(),
             "Log switch settings:\nobj: on\nio: off\nwrl: on\nacc: off\ntdb: on\n");
 }
 
-TEST_F(Reconfigure, ATraceFileThatCannotBeOpenedLeavesTheOneBefore) {
+TEST_F(Reconfigure, KeepsPreviousTraceFileIfNewOneCannotBeOpened) {
   const std::string good = dir_.path() + "/trace";
   take("[trace]\nfile = '" + good + "'\n");
   EXPECT_EQ(trace_.file(), good);
@@ -199,7 +199,7 @@ TEST_F(Reconfigure, ATraceFileThatCannotBeOpenedLeavesTheOneBefore) {
   ASSERT_TRUE(trace_.is_open());
   ASSERT_TRUE(trace_.append("goes on\n"));
   EXPECT_THAT(support::contents(good), HasSubstr("goes on"));
-  EXPECT_EQ(config_.trace_file, good) << "so that the next time it is tried again";
+  EXPECT_EQ(config_.trace_file, good) << "so that the next reload retries";
   take("");
   EXPECT_FALSE(trace_.is_open());
   take("log-dir = '" + dir_.path() + "/logs'\n[trace]\nfile = 'new'\n");

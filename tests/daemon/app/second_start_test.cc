@@ -1,5 +1,6 @@
-// A start beside a daemon that runs: not needed if that one serves the same, else refused, whatever
-// the daemon does at that moment.
+// Tests for starting a second daemon while one is running. The second start succeeds without doing
+// anything if the first daemon serves the same store, and fails otherwise. This must hold even
+// while the first daemon is restarting or shutting down.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -38,12 +39,12 @@ using support::contents;
 std::string named(pid_t pid) { return "pid " + std::to_string(pid) + " ("; }
 
 struct Outcome {
-  int status = -1;  ///< -1: it did not end
+  int status = -1;  ///< exit status, or -1 if the process did not exit normally
   std::string text;
 };
 
-/// Starts what `first` is, without its supervisor, with these words added: the last one of an
-/// option counts.
+/// Returns a command line that starts an unsupervised daemon with the same paths as `first`,
+/// followed by `args`. If an option is repeated, the last value wins.
 support::Command command_beside(const support::VxenstoredProcess& first,
                                 const std::vector<std::string>& words, const std::string& output,
                                 const std::string& run_dir = "") {
@@ -74,7 +75,7 @@ Outcome start_beside(const support::VxenstoredProcess& first, const std::vector<
           .text = contents(command.output)};
 }
 
-/// While a second start waits.
+/// Runs `action` on another thread after one second, while the second start is waiting.
 std::future<void> later(std::function<void()> what) {
   return std::async(std::launch::async, [what = std::move(what)] {
     std::this_thread::sleep_for(std::chrono::seconds(1));
@@ -84,7 +85,8 @@ std::future<void> later(std::function<void()> what) {
 
 class SecondStart : public testing::Test {
  protected:
-  // The supervisor has the daemon's locks then, because it reads before it accepts `client_`.
+  // Once a request has been served, the supervisor holds the daemon's locks: it reads the daemon's
+  // messages before it accepts `client_`.
   SecondStart() { expect_served(); }
 
   support::SupervisedDaemon first_{{.parent_dir = "/dev/shm"}};
@@ -96,7 +98,7 @@ class SecondStart : public testing::Test {
   }
 };
 
-TEST_F(SecondStart, Bug_I8_OfWhatServesAlreadyIsASuccess) {
+TEST_F(SecondStart, Bug_I8_SucceedsIfStoreIsAlreadyServed) {
   const std::vector<std::vector<std::string>> forms{
       {}, {"--no-fork"}, {"--preserve-connections", "off"}};
   for (const auto& words : forms) {
@@ -107,7 +109,7 @@ TEST_F(SecondStart, Bug_I8_OfWhatServesAlreadyIsASuccess) {
   }
 }
 
-TEST_F(SecondStart, Bug_I8_IsASuccessAlsoWhileTheDaemonIsBeingStartedAgain) {
+TEST_F(SecondStart, Bug_I8_SucceedsWhileDaemonIsRestarting) {
   first_.hold_down();
   std::atomic<bool> goes_on = false;
   auto mended = later([&] {
@@ -115,13 +117,13 @@ TEST_F(SecondStart, Bug_I8_IsASuccessAlsoWhileTheDaemonIsBeingStartedAgain) {
     first_.go_on();
   });
   const auto second = start_beside(first_, {});
-  EXPECT_TRUE(goes_on) << "nobody answered yet";
+  EXPECT_TRUE(goes_on) << "the second start must wait for the daemon to reply";
   EXPECT_EQ(second.status, 0) << second.text;
   expect_served();
 }
 
-// Its supervisor accepts connections all the same.
-TEST_F(SecondStart, Bug_I8_OfWhatDoesNotAnswerIsRefused) {
+// The supervisor still accepts connections while the daemon is stopped.
+TEST_F(SecondStart, Bug_I8_FailsIfDaemonIsUnresponsive) {
   const pid_t daemon = first_.daemon();
   ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
   const auto second = start_beside(first_, {});
@@ -130,8 +132,9 @@ TEST_F(SecondStart, Bug_I8_OfWhatDoesNotAnswerIsRefused) {
   EXPECT_THAT(second.text, HasSubstr("no reply on socket"));
 }
 
-// The host had no Xenstore afterwards, and the launcher thought it had.
-TEST_F(SecondStart, Bug_I8_OfWhatIsBeingStoppedServesAfterIt) {
+// Regression test: the second start reported success, and the host was left without Xenstore once
+// the first daemon had exited.
+TEST_F(SecondStart, Bug_I8_TakesOverFromDaemonThatIsShuttingDown) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
   const pid_t daemon = first_.daemon();
   ASSERT_EQ(::kill(daemon, SIGSTOP), 0);
@@ -149,8 +152,8 @@ TEST_F(SecondStart, Bug_I8_OfWhatIsBeingStoppedServesAfterIt) {
   EXPECT_EQ(second.wait(support::kPatience), 0);
 }
 
-// Tidying up removes them from below a daemon that runs.
-TEST_F(SecondStart, Bug_I8_IsASuccessAlsoWhereItsFilesWereRemoved) {
+// A clean-up job can delete the files of a running daemon.
+TEST_F(SecondStart, Bug_I8_SucceedsAfterDaemonFilesWereRemoved) {
   const std::vector<std::vector<std::string>> removed{
       {"pid"}, {"journal", "socket", "socket.lock"}, {"state"}};
   for (const auto& files : removed) {
@@ -158,15 +161,15 @@ TEST_F(SecondStart, Bug_I8_IsASuccessAlsoWhereItsFilesWereRemoved) {
     for (const auto& file : files) support::remove_in_use(first_.dir() + "/" + file);
     const auto second = start_beside(first_, {});
     EXPECT_EQ(second.status, 0) << second.text;
-    // A socket that was bound anew names the daemon until the supervisor has it.
+    // A rebound socket reports the daemon's pid until it has been passed to the supervisor.
     EXPECT_THAT(second.text,
                 testing::AnyOf(HasSubstr(named(first_.pid())), HasSubstr(named(first_.daemon()))));
     EXPECT_EQ(client_.call(support::kRead, zstrings({"/"})).error(), "");
   }
 }
 
-// The socket was bound by the one that died.
-TEST(SecondStartOfAVolatileDaemon, Bug_I8_IsASuccessAlsoAfterADeath) {
+// The socket was bound by the daemon that crashed.
+TEST(SecondStartOfAVolatileDaemon, Bug_I8_SucceedsAfterDaemonCrash) {
   const support::SupervisedDaemon first(
       {.args = {"--preserve-connections", "off"}, .parent_dir = "/dev/shm"});
   first.kill_daemon();
@@ -174,7 +177,7 @@ TEST(SecondStartOfAVolatileDaemon, Bug_I8_IsASuccessAlsoAfterADeath) {
   EXPECT_EQ(second.status, 0) << second.text;
 }
 
-TEST(SecondStartOfADaemonWithoutState, Bug_I8_IsASuccessWhenTheStateDirectoryCanBeMadeAgain) {
+TEST(SecondStartOfADaemonWithoutState, Bug_I8_SucceedsOnceStateDirectoryCanBeCreated) {
   const support::TempDir own("/dev/shm");
   const std::string state = own.path() + "/state";
   std::ofstream(state) << "in the way";
@@ -184,8 +187,8 @@ TEST(SecondStartOfADaemonWithoutState, Bug_I8_IsASuccessWhenTheStateDirectoryCan
   EXPECT_EQ(second.status, 0) << second.text;
 }
 
-// The daemon that runs goes on with what it read.
-TEST_F(SecondStart, Bug_I8_WithAFaultyConfigurationIsASuccessWhereADaemonServes) {
+// The running daemon continues to use the configuration that it has already loaded.
+TEST_F(SecondStart, Bug_I8_SucceedsWithInvalidConfigurationIfAlreadyServed) {
   const std::string file = first_.dir() + "/faulty.toml";
   std::ofstream(file) << "no-such-key = 1\n";
   const std::vector<std::vector<std::string>> forms{{"--config", file},
@@ -198,7 +201,7 @@ TEST_F(SecondStart, Bug_I8_WithAFaultyConfigurationIsASuccessWhereADaemonServes)
   }
 }
 
-TEST_F(SecondStart, WithAnotherDirectoryOrPidFileIsRefused) {
+TEST_F(SecondStart, FailsWithDifferentDirectoryOrPidFile) {
   for (const std::string option : {"--state-dir", "--journal-dir", "--pid-file"}) {
     const auto second = start_beside(first_, {option, first_.dir() + "/other"});
     EXPECT_EQ(second.status, 1) << option;
@@ -207,8 +210,8 @@ TEST_F(SecondStart, WithAnotherDirectoryOrPidFileIsRefused) {
   }
 }
 
-// A daemon that was started beside ours has replaced the socket.
-TEST_F(SecondStart, IsRefusedWhereAnotherDaemonAnswersOnTheSocket) {
+// Another daemon has replaced the first daemon's socket.
+TEST_F(SecondStart, FailsIfAnotherDaemonOwnsSocket) {
   const support::TempDir elsewhere("/dev/shm");
   auto stock = support::StockDaemon::start_c(elsewhere.path());
   ASSERT_EQ(::rename(stock.socket_path().c_str(), first_.socket_path().c_str()), 0);
@@ -217,8 +220,8 @@ TEST_F(SecondStart, IsRefusedWhereAnotherDaemonAnswersOnTheSocket) {
   EXPECT_THAT(second.text, AllOf(HasSubstr(named(first_.pid())), HasSubstr(named(stock.pid()))));
 }
 
-// Each of these is one that the first daemon goes on with when its supervisor has started it again.
-TEST_F(SecondStart, Bug_GetsNothingThatADaemonHasWhichIsBeingStartedAgain) {
+// The first daemon needs each of these paths again once its supervisor has restarted it.
+TEST_F(SecondStart, Bug_CannotTakeLocksOfRestartingDaemon) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
   const support::TempDir own("/dev/shm");
   const std::vector<std::string> apart{
@@ -249,8 +252,8 @@ TEST_F(SecondStart, Bug_GetsNothingThatADaemonHasWhichIsBeingStartedAgain) {
   EXPECT_EQ(client_.call(support::kRead, zstrings({"/kept"})).payload, "1");
 }
 
-// Clients wait for the one that died.
-TEST_F(SecondStart, Bug_ThatTookRemovedFilesKeepsNoDaemonFromGoingOn) {
+// The first daemon must restart regardless, because its clients are waiting for it.
+TEST_F(SecondStart, Bug_TakingOverRemovedFilesDoesNotBlockRestart) {
   ASSERT_EQ(client_.call(support::kWrite, zstrings({"/kept"}) + "1").error(), "");
   first_.hold_down();
   for (const char* file : {"/pid", "/state", "/socket", "/socket.lock"}) {
@@ -275,8 +278,8 @@ TEST_F(SecondStart, Bug_ThatTookRemovedFilesKeepsNoDaemonFromGoingOn) {
   EXPECT_EQ(contents(first_.dir() + "/pid"), std::to_string(other.pid()) + "\n");
 }
 
-// Upstream's launcher then starts nothing any more.
-TEST_F(SecondStart, Bug_I5_AStartThatFailsLeavesNoPidFile) {
+// A stale pid file would prevent Xen's launch script from starting the daemon again.
+TEST_F(SecondStart, Bug_I5_FailedStartLeavesNoPidFile) {
   const support::TempDir own("/dev/shm");
   const auto failed =
       start_beside(first_,
@@ -287,14 +290,14 @@ TEST_F(SecondStart, Bug_I5_AStartThatFailsLeavesNoPidFile) {
   EXPECT_FALSE(std::filesystem::exists(own.path() + "/pid"));
 }
 
-// After an orderly end nobody holds them any more.
-TEST_F(SecondStart, OfWhatWasStoppedServes) {
+// A clean shutdown releases all locks.
+TEST_F(SecondStart, ServesAfterCleanShutdown) {
   ASSERT_EQ(first_.terminate(), 0);
   EXPECT_NO_THROW(first_.restart());
 }
 
-// Upstream's launcher then takes the file for a daemon that runs.
-TEST_F(SecondStart, I5_APidFileThatSomebodyLeftKeepsNobodyFromServing) {
+// Xen's launch script would mistake such a file for a running daemon.
+TEST_F(SecondStart, I5_StalePidFileDoesNotPreventStart) {
   ASSERT_EQ(first_.terminate(), 0);
   std::ofstream(first_.dir() + "/pid") << ::getpid() << "\n";
   ASSERT_NO_THROW(first_.restart());

@@ -1,5 +1,5 @@
-// Split stores (A4, I1): the daemon runs in a domain that is not the one that may do everything.
-// Over a fake machine, with the rings of both.
+// Tests for a split store (A4, I1), where the daemon runs in a domain other than the privileged
+// control domain. They use a fake Xen machine that provides the rings of both domains.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -34,7 +34,7 @@ std::string ask(FrameClient& client, std::uint32_t type,
 std::string write(FrameClient& client, std::string_view path, std::string_view value = "v") {
   return ask(client, kWrite, std::string_view(zstrings({path}) + std::string(value)));
 }
-/// The next event.
+/// Waits for a watch event. Returns an empty Event on timeout.
 Event next_event(FrameClient& client) {
   std::vector<Event> events;
   return eventually([&] { return !(events = client.drain()).empty(); }) ? events.front() : Event();
@@ -58,7 +58,7 @@ class SplitStore : public testing::Test {
   }
   FakeGuest kernel_of(std::uint32_t domid) { return {machine_.machine(), domid}; }
   WireClient socket() { return WireClient(daemon_->socket_path()); }
-  /// A domain with a home of its own, introduced by `control`.
+  /// Creates a guest and its domain path, and introduces it through `control`.
   FakeGuest guest(FrameClient& control, std::uint32_t domid) {
     machine_.create_domain(domid);
     FakeGuest made(machine_.machine(), domid);
@@ -76,14 +76,15 @@ class SplitStore : public testing::Test {
   std::optional<VxenstoredProcess> daemon_;
 };
 
-/// dom0 may do everything, and the daemon is told its port, as init-xenstore-domain does.
+/// dom0 is the control domain. The daemon is given its event channel port, as by
+/// init-xenstore-domain.
 class BesideDom0 : public SplitStore {
  protected:
   BesideDom0() { start({"--priv-domid", "0", "--event", "1"}); }
   FakeGuest dom0_ = kernel_of(0);
 };
 
-/// B0.3 over a client that may use none of it.
+/// Checks that `client` is denied all privileged operations (B0.3).
 void expect_no_privilege(FrameClient& client) {
   EXPECT_EQ(ask(client, kControl, {"check"}), "EACCES");
   EXPECT_EQ(ask(client, kIntroduce, {"7", "1", "1"}), "EACCES");
@@ -100,7 +101,7 @@ void expect_no_privilege(FrameClient& client) {
   EXPECT_EQ(ask(client, kSetPerms, {"@releaseDomain", "b0"}), "EACCES");
 }
 
-/// G1: what a guest is refused (128 watches, values of 2,000 bytes).
+/// Checks that `client` can exceed the guest quotas of 128 watches and 2,000-byte values (G1).
 void expect_no_quota(FrameClient& client) {
   for (int i = 0; i < 130; ++i) {
     ASSERT_EQ(ask(client, kWatch, {"w/" + std::to_string(i), "t"}), "OK") << i;
@@ -108,7 +109,7 @@ void expect_no_quota(FrameClient& client) {
   EXPECT_EQ(write(client, "large", std::string(3000, 'x')), "OK");
 }
 
-TEST_F(BesideDom0, A4_TheControlDomainsRingIsServedFromTheStartAndMayDoEverything) {
+TEST_F(BesideDom0, A4_ControlDomainRingIsPrivilegedAndServedFromStartup) {
   EXPECT_EQ(write(dom0_, "/a"), "OK");
   EXPECT_EQ(ask(dom0_, kGetPerms, {"/"}), "n0");
   EXPECT_THAT(ask(dom0_, kControl, {"check"}), HasSubstr("OK"));
@@ -123,11 +124,11 @@ TEST_F(BesideDom0, A4_TheControlDomainsRingIsServedFromTheStartAndMayDoEverythin
   }
 }
 
-TEST_F(BesideDom0, A4_SocketsAreTheStoreDomainWithoutPrivilegeAndWithoutQuotas) {
+TEST_F(BesideDom0, A4_SocketsActAsStoreDomainWithoutPrivilegeOrQuotas) {
   auto client = socket();
   expect_no_privilege(client);
   make_home(dom0_, kStore);
-  EXPECT_EQ(write(client, "mine"), "OK") << "C4: relative to the store domain's home";
+  EXPECT_EQ(write(client, "mine"), "OK") << "C4: relative to the store domain's path";
   EXPECT_EQ(ask(dom0_, kGetPerms, {"/local/domain/3/mine"}), "n3");
   EXPECT_EQ(ask(client, kGetDomainPath, {"9"}), "/local/domain/9");
   EXPECT_EQ(ask(client, kGetFeature, ""), "14");
@@ -135,7 +136,7 @@ TEST_F(BesideDom0, A4_SocketsAreTheStoreDomainWithoutPrivilegeAndWithoutQuotas) 
   EXPECT_EQ(ask(client, kRead, {"/tool/xenstored"}), "EACCES");
 }
 
-TEST_F(BesideDom0, A24_TheStoreDomainsOwnRingHasTheRightsOfItsSockets) {
+TEST_F(BesideDom0, A24_StoreDomainRingHasSameRightsAsSockets) {
   auto kernel = kernel_of(kStore);
   expect_no_privilege(kernel);
   make_home(dom0_, kStore);
@@ -146,7 +147,7 @@ TEST_F(BesideDom0, A24_TheStoreDomainsOwnRingHasTheRightsOfItsSockets) {
   expect_no_quota(kernel);
 }
 
-TEST_F(BesideDom0, B15_B16_F5_StoreAndControlDomainAreNeitherReleasedNorTargeted) {
+TEST_F(BesideDom0, B15_B16_F5_StoreAndControlDomainsCannotBeReleasedOrTargeted) {
   auto guest5 = guest(dom0_, 5);
   for (const char* domid : {"0", "3"}) {
     EXPECT_EQ(ask(dom0_, kRelease, {domid}), "EINVAL") << domid;
@@ -163,19 +164,19 @@ TEST_F(BesideDom0, B15_B16_F5_StoreAndControlDomainAreNeitherReleasedNorTargeted
   EXPECT_EQ(write(dom0_, "/still-here"), "OK");
 }
 
-TEST_F(BesideDom0, F7_F9_DeathsAreHeardInTheStoreDomain) {
+TEST_F(BesideDom0, F7_F9_StoreDomainDetectsDomainDestruction) {
   std::optional<FakeGuest> guest5(guest(dom0_, 5));
   EXPECT_EQ(write(*guest5, "data"), "OK");
   EXPECT_EQ(ask(dom0_, kWatch, {"@releaseDomain", "gone"}), "OK");
   (void)dom0_.drain();
   guest5.reset();
   machine_.destroy(5);
-  EXPECT_TRUE(machine_.gone(5)) << "its page was let go of";
+  EXPECT_TRUE(machine_.gone(5)) << "the ring page must be unmapped";
   EXPECT_EQ(next_event(dom0_).path, "@releaseDomain");
   EXPECT_EQ(ask(dom0_, kRead, {"/local/domain/5/data"}), "ENOENT");
 }
 
-TEST_F(BesideDom0, A25_AfterAKillBothRingsGoOnWithTheirWatches) {
+TEST_F(BesideDom0, A25_BothRingsKeepWatchesAcrossCrash) {
   auto kernel = kernel_of(kStore);
   make_home(dom0_, kStore);
   auto guest5 = guest(dom0_, 5);
@@ -193,7 +194,7 @@ TEST_F(BesideDom0, A25_AfterAKillBothRingsGoOnWithTheirWatches) {
   EXPECT_THAT(ask(dom0_, kControl, {"check"}), HasSubstr("OK"));
 }
 
-TEST_F(SplitStore, A23_TheControlDomainIsAnotherGuestWhosePageNamesThePort) {
+TEST_F(SplitStore, A23_UsesPortFromRingPageOfControlDomainOtherThanDom0) {
   machine_.create_domain(5);
   auto control = kernel_of(5);
   control.page().set(GuestPage::kEvtchnPort, control.port());
@@ -202,7 +203,7 @@ TEST_F(SplitStore, A23_TheControlDomainIsAnotherGuestWhosePageNamesThePort) {
   EXPECT_EQ(ask(control, kGetPerms, {"/"}), "n5");
   EXPECT_EQ(ask(control, kGetPerms, {"@introduceDomain"}), "n5");
 
-  // dom0 is a domain like others here, but for F12.
+  // In this configuration dom0 is an ordinary domain, except that it cannot be released (F12).
   auto dom0 = kernel_of(0);
   EXPECT_EQ(ask(control, kIntroduce, std::string_view(dom0.introduction())), "OK");
   expect_no_privilege(dom0);
@@ -214,19 +215,20 @@ TEST_F(SplitStore, A23_TheControlDomainIsAnotherGuestWhosePageNamesThePort) {
   guest6.reset();
   machine_.destroy(6);
   EXPECT_TRUE(eventually([&] { return ask(control, kIsDomainIntroduced, {"6"}) == "F"; }));
-  EXPECT_EQ(ask(control, kGetPerms, {"/local/domain/6/data"}), "n5") << "F9: to who may do all";
+  EXPECT_EQ(ask(control, kGetPerms, {"/local/domain/6/data"}), "n5")
+      << "F9: the control domain inherits the node";
 
-  // Its handle is not dom0's: after a kill it is the same domain nevertheless.
+  // The control domain's handle differs from dom0's, but it must still be recognised after a crash.
   daemon_->restart();
   EXPECT_EQ(ask(control, kRead, {"/a"}), "v");
   EXPECT_EQ(ask(control, kGetPerms, {"/a"}), "n5");
 }
 
-TEST_F(SplitStore, A4_WithoutARingOfTheControlDomainItServesAndSaysWhatIsMissing) {
+TEST_F(SplitStore, A4_ServesAndLogsErrorWithoutControlDomainRing) {
   start({});
   auto client = socket();
   EXPECT_EQ(ask(client, kRead, {"/"}), "EACCES");
-  // The log is written by a thread of its own.
+  // The log is written asynchronously.
   EXPECT_TRUE(eventually([&] {
     const std::string said = daemon_->output();
     const auto at = said.find("cannot attach the ring of dom0:");

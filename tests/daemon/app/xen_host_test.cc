@@ -1,4 +1,4 @@
-// --xen auto on a host where Xen runs and its kernel modules are missing.
+// Tests `--xen auto` on a host where the Xen kernel modules are not loaded.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -16,7 +16,7 @@ namespace {
 using testing::HasSubstr;
 using testing::ThrowsMessage;
 
-/// Mounts of its own: needs root.
+/// Uses a private mount namespace and therefore requires root.
 class HostWithoutModules : public testing::Test {
  protected:
   static void SetUpTestSuite() { test::leave_mount_namespace(); }
@@ -32,21 +32,21 @@ class HostWithoutModules : public testing::Test {
   const test::SmallMount sys_{"/sys", 1U << 20};
 };
 
-// The guests would have no Xenstore, and only the log would say so.
-TEST_F(HostWithoutModules, Bug_OfXenRefusesAndNamesThem) {
+// Serving only sockets would leave guests without Xenstore, with a log message as the only warning.
+TEST_F(HostWithoutModules, Bug_XenHostRefusesToStartAndListsMissingModules) {
   write("type", "xen\n");
   write("uuid", "00000000-0000-0000-0000-000000000000\n");
   EXPECT_THAT([] { start("auto"); }, ThrowsMessage<std::runtime_error>(HasSubstr("xen-evtchn")));
   EXPECT_NO_THROW(start("off"));
 }
 
-TEST_F(HostWithoutModules, ThatIsAGuestItselfServesSockets) {
+TEST_F(HostWithoutModules, XenGuestServesSockets) {
   write("type", "xen\n");
   write("uuid", "6a1f2c9e-9a4b-4a55-8b52-0b8b5d9d3c11\n");
   EXPECT_NO_THROW(start("auto"));
 }
 
-TEST_F(HostWithoutModules, OfAnotherHypervisorServesSockets) {
+TEST_F(HostWithoutModules, OtherHypervisorServesSockets) {
   write("type", "kvm\n");
   EXPECT_NO_THROW(start("auto"));
 }

@@ -1,4 +1,5 @@
-// A Server without a transport: requests by call(), what may leave by take().
+// Fixture that runs a Server in-process, without a transport. Send requests with call() or
+// send_request(), and collect replies and watch events with take_output().
 #pragma once
 
 #include <fmt/format.h>
@@ -17,6 +18,7 @@ namespace vxs::test {
 using support::zstrings;
 namespace wire = support;  // message types
 
+// A clock that advances only when the test changes `now_us`.
 class ManualClock final : public daemon::Clock {
  public:
   std::int64_t now_us = 1'000'000;
@@ -24,11 +26,12 @@ class ManualClock final : public daemon::Clock {
   std::int64_t monotonic_us() override { return now_us; }
 };
 
+// Records log messages and trace events for the test to inspect.
 class CollectingObserver final : public daemon::Observer {
  public:
   std::vector<std::string> warnings, infos, errors;
-  std::vector<int> lost;            // errnos: where a daemon would have ended
-  std::vector<std::string> traced;  // acc and wrl, of the kinds that listen() named
+  std::vector<int> lost;            // errno of each journal loss (fatal in a real daemon)
+  std::vector<std::string> traced;  // "acc" and "wrl" trace events, if enabled by enable_trace()
   void listen(logging::TraceSwitch which) { wanted_ |= static_cast<std::uint8_t>(which); }
   void request_in(const daemon::Connection&, const protocol::Header&, std::string_view) override {}
   void message_out(logging::TraceDirection, const daemon::Connection&, const protocol::Header&,
@@ -65,6 +68,7 @@ class CoreTest : public testing::Test {
     return perms.intern(entries);
   }
 
+  // Adds a socket connection for `domid`. Only dom0 is privileged.
   daemon::Connection& connect(DomId domid = 0, DomId target = kDomIdInvalid) {
     daemon::Connection::Peer peer;
     peer.id = ++last_id_;
@@ -75,7 +79,7 @@ class CoreTest : public testing::Test {
     return with_output(server.add_connection(std::move(peer)));
   }
 
-  // Begins a request; what it answers is in take() when it may leave.
+  // Submits a request. Its reply appears in take_output() once it has been released.
   void begin(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
              std::uint32_t tx_id = 0) {
     ASSERT_TRUE(connection.ready());
@@ -87,7 +91,8 @@ class CoreTest : public testing::Test {
                   payload);
   }
 
-  // Everything that may leave, as text: "OK", "ENOENT", a value; events as "event PATH TOKEN".
+  // Removes all released messages from the outbox and returns them as text. A reply is "OK", an
+  // error name such as "ENOENT", or a value. A watch event is "event PATH TOKEN".
   static std::vector<std::string> take(daemon::Connection& connection) {
     std::vector<std::string> texts;
     while (true) {
@@ -105,12 +110,13 @@ class CoreTest : public testing::Test {
     return texts;
   }
 
-  // A request whose answer may leave at once: the answer; events meanwhile are lost.
+  // Submits a request and returns its reply, or "no reply" if the reply is held. Discards any watch
+  // events queued on the connection.
   std::string call(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
                    std::uint32_t tx_id = 0) {
     (void)take(connection);
     begin(connection, type, payload, tx_id);
-    std::string answer = "nothing may leave";
+    std::string answer = "no reply";
     for (const auto& text : take(connection)) {
       if (!text.starts_with("event ")) answer = text;
     }
@@ -124,10 +130,12 @@ class CoreTest : public testing::Test {
                    std::uint32_t tx_id = 0) {
     return call(connection, wire::kRead, zstrings({path}), tx_id);
   }
+  // Starts a transaction and returns its id.
   std::uint32_t start(daemon::Connection& connection) {
     return static_cast<std::uint32_t>(
         std::stoul(call(connection, wire::kTransactionStart, zstrings({""}))));
   }
+  // Commits ("T") or aborts ("F") a transaction.
   std::string end(daemon::Connection& connection, std::uint32_t tx_id, const char* how = "T") {
     return call(connection, wire::kTransactionEnd, zstrings({how}), tx_id);
   }

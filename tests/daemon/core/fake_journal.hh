@@ -1,4 +1,5 @@
-// A journal in memory that keeps nothing and fails as told.
+// An in-memory Journal for tests. It discards the records' contents, tracks their sizes and kinds,
+// and lets the test inject errors and control when records become durable.
 #pragma once
 
 #include <cerrno>
@@ -15,27 +16,28 @@ namespace vxs::test {
 class FakeJournal final : public store::Journal {
  public:
   enum class Mode {
-    kImmediate,  // safe when append() returns
-    kOnFlush,    // safe when flush() returns: pwrite
-    kLater,      // safe when the test says so: a sync thread
+    kImmediate,  // durable when append() returns
+    kOnFlush,    // durable when flush() returns, as with pwrite segments
+    kLater,      // durable when the test calls mark_durable(), as with a sync thread
   };
   explicit FakeJournal(Mode mode) : mode_(mode) {}
 
-  // The next calls fail with this errno until it is 0 again.
+  // If non-zero, append() fails with this errno.
   int append_errno = 0;
-  int flush_errno = 0;  // what is not safe then is lost
+  int flush_errno = 0;  // likewise for flush(); records that are not yet durable are lost
   bool is_damaged = false;
   std::uint64_t journal_bytes = 0;
   std::uint64_t appended_bytes = 0;
-  std::vector<std::size_t> frames;         // what each record took
-  std::vector<std::size_t> kinds;          // index into store::Record
-  std::vector<store::RequestId> requests;  // what each of them carried out
+  std::vector<std::size_t> frames;         // frame size of each record in bytes
+  std::vector<std::size_t> kinds;          // store::Record variant index of each record
+  std::vector<store::RequestId> requests;  // the request that each record completes
 
-  // kLater: everything flushed up to `seq` is safe.
+  // For kDeferred: marks all records up to `seq` as durable.
   void make_safe(Seq seq) { safe_ = seq; }
 
   Seq last_seq() const noexcept override { return last_; }
-  // kLater: everything is safe at the look after the next one.
+  // For kDeferred: the next query of the durable sequence number still returns the old value, and
+  // then all records become durable.
   bool safe_after_next_look = false;
   Seq safe_seq() const noexcept override {
     const Seq seen = safe_;

@@ -1,4 +1,5 @@
-// What sockets cannot reach: callers that are not privileged, and the events they may hear.
+// Tests for unprivileged callers, which socket clients cannot exercise: permission checks and the
+// watch events that guests may receive.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/core/core_fixture.hh"
@@ -30,12 +31,13 @@ class Guest : public CoreTest {
   daemon::Connection& guest = connect(5);
 };
 
-TEST_F(Guest, Dispatch_B0_3_PrivilegedTypesAreEaccesBeforeAnythingIsLookedAt) {
+TEST_F(Guest, Dispatch_B0_3_PrivilegedTypesReturnEaccesBeforeParsing) {
   for (const auto type :
        {wire::kControl, wire::kIntroduce, wire::kRelease, wire::kResume, wire::kIsDomainIntroduced,
         wire::kSetTarget, wire::kSetFeature, wire::kGetQuota, wire::kSetQuota}) {
     EXPECT_EQ(call(guest, type, "junk"), "EACCES") << type;
-    EXPECT_EQ(call(guest, type, "", 99), "EACCES") << type;  // before the transaction (B0.1)
+    // checked before the transaction id (B0.1)
+    EXPECT_EQ(call(guest, type, "", 99), "EACCES") << type;
   }
   EXPECT_EQ(call(guest, wire::kGetFeature, ""), "15");
   EXPECT_EQ(call(guest, wire::kGetFeature, zstrings({"5"})), "EACCES");
@@ -43,14 +45,14 @@ TEST_F(Guest, Dispatch_B0_3_PrivilegedTypesAreEaccesBeforeAnythingIsLookedAt) {
   EXPECT_EQ(call(guest, wire::kGetDomainPath, zstrings({"7"})), "/local/domain/7");
 }
 
-TEST_F(Guest, Dispatch_B0_1_UnknownTypesAreEnosysForGuestsToo) {
+TEST_F(Guest, Dispatch_B0_1_UnknownTypesReturnEnosys) {
   for (const std::uint32_t type : {15U, 16U, 20U, 27U, 65535U}) {
     EXPECT_EQ(call(guest, type, ""), "ENOSYS");
   }
 }
 
-// Bug: each of a guest's watches had the permissions looked up anew.
-TEST_F(Guest, Bug_D8_PermissionIsAskedOncePerConnectionHoweverManyWatchesItHas) {
+// Regression test: permissions were looked up again for each of a guest's watches.
+TEST_F(Guest, Bug_D8_ChecksPermissionOncePerConnection) {
   put("/a", {"n0", "r5"});
   put("/a/secret", {"n0"});
   auto& other = connect(6);
@@ -71,18 +73,18 @@ TEST_F(Guest, Bug_D8_PermissionIsAskedOncePerConnectionHoweverManyWatchesItHas) 
   EXPECT_EQ(take(guest).size(), 50U);
   EXPECT_THAT(take(other), IsEmpty());
   EXPECT_EQ(asked([&] { EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/a"})), "OK"); }), 4U);
-  EXPECT_EQ(take(guest).size(), 100U) << "of what is below by the parent's list";
+  EXPECT_EQ(take(guest).size(), 100U) << "read access to /a also covers its child";
   EXPECT_THAT(take(other), IsEmpty());
 }
 
-TEST_F(Guest, Path_C4_RelativePathsAreBelowTheGuestsOwn) {
+TEST_F(Guest, Path_C4_RelativePathsResolveUnderDomainPath) {
   put("/local/domain/5", {"n5"});
   EXPECT_EQ(write(guest, "data/x", "1"), "OK");
   EXPECT_EQ(read(dom0, "/local/domain/5/data/x"), "1");
   EXPECT_EQ(read(guest, "data/x"), "1");
 }
 
-TEST_F(Guest, Path_C5_GuestsMayUse2048BytesBesidesTheirHome) {
+TEST_F(Guest, Path_C5_LimitIs2048BytesExcludingDomainPath) {
   put("/local/domain/5", {"n5"});
   set_perms("/", {"b0"});
   const auto of_length = [](const std::string& start, std::size_t rest) {
@@ -108,7 +110,7 @@ TEST_F(Guest, Path_C5_GuestsMayUse2048BytesBesidesTheirHome) {
   EXPECT_EQ(write(dom0, of_length("/", 3072), "1"), "EINVAL");
 }
 
-TEST_F(Guest, Perms_C14_ErrorDependsOnTheNearestAncestor) {
+TEST_F(Guest, Perms_C14_ErrorDependsOnNearestAncestor) {
   put("/hidden", {"n0"});
   put("/hidden/node", {"n0"});
   put("/open", {"n0", "r5"});
@@ -122,18 +124,18 @@ TEST_F(Guest, Perms_C14_ErrorDependsOnTheNearestAncestor) {
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"/open/none"})), "EACCES");  // B4
 }
 
-TEST_F(Guest, Perms_C9_FirstMatchWinsAndOwnerHasAll) {
+TEST_F(Guest, Perms_C9_FirstMatchWinsAndOwnerHasFullAccess) {
   put("/a", {"b0", "n5", "b5"});
   EXPECT_EQ(read(guest, "/a"), "EACCES");
   auto& other = connect(6);
-  EXPECT_EQ(read(other, "/a"), "v");  // the default of the first entry
+  EXPECT_EQ(read(other, "/a"), "v");  // the first entry gives the default access
   EXPECT_EQ(write(other, "/a", "w"), "OK");
   put("/b", {"n5"});
-  EXPECT_EQ(read(guest, "/b"), "v");  // C17: the letter never restricts the owner
+  EXPECT_EQ(read(guest, "/b"), "v");  // C17: the owner always has full access
   EXPECT_EQ(write(guest, "/b", "w"), "OK");
 }
 
-TEST_F(Guest, Perms_C9_TargetsRightsCount) {
+TEST_F(Guest, Perms_C9_StubDomainHasRightsOfTarget) {
   put("/a", {"n8"});
   auto& stubdom = connect(9, 8);
   EXPECT_EQ(read(stubdom, "/a"), "v");
@@ -142,7 +144,7 @@ TEST_F(Guest, Perms_C9_TargetsRightsCount) {
   EXPECT_EQ(call(dom0, wire::kGetPerms, zstrings({"/a/made"})), std::string("n9\0r9", 5));
 }
 
-TEST_F(Guest, Perms_C10_GuestOwnsWhatItCreatesDom0LeavesTheOwner) {
+TEST_F(Guest, Perms_C10_GuestOwnsNewNodesButDom0KeepsParentOwner) {
   put("/a", {"n5", "r7"});
   EXPECT_EQ(write(dom0, "/a/by0", "1"), "OK");
   EXPECT_EQ(call(dom0, wire::kGetPerms, zstrings({"/a/by0"})), std::string("n5\0r7", 5));
@@ -159,7 +161,7 @@ TEST_F(Guest, Perms_B8_OwnershipRules) {
   EXPECT_EQ(call(guest, wire::kSetPerms, zstrings({"/his", "n6"})), "EACCES");
 }
 
-TEST_F(Guest, Perms_B8_DomidAnyMeansEverybodyButNeverTheOwner) {
+TEST_F(Guest, Perms_B8_DomidAnyMatchesAllDomainsButCannotBeOwner) {
   put("/a", {"n0", "r32757"});
   EXPECT_EQ(read(guest, "/a"), "v");
   EXPECT_EQ(read(connect(77), "/a"), "v");
@@ -167,23 +169,24 @@ TEST_F(Guest, Perms_B8_DomidAnyMeansEverybodyButNeverTheOwner) {
   EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({"/a", "r32757"})), "EINVAL");
 }
 
-TEST_F(Guest, Perms_B8_4_EntryOfAnUnknownDomainIsStaleAndNeverMatches) {
+TEST_F(Guest, Perms_B8_4_EntryForUnknownDomainIsStaleAndNeverMatches) {
   put("/a", {"n0", "r40000"});
   EXPECT_EQ(call(dom0, wire::kGetPerms, zstrings({"/a"})), std::string("n0\0r40000", 9));  // B7
   EXPECT_EQ(read(connect(40000), "/a"), "EACCES");
   EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({"/a", "n40000"})), "ENOENT");
 }
 
-TEST_F(Guest, Rm_B4_RootAndNeighbours) {
+TEST_F(Guest, Rm_B4_RejectsRootAndRemovesChildrenOfOtherOwners) {
   EXPECT_EQ(call(guest, wire::kRm, zstrings({"/"})), "EACCES");
   EXPECT_EQ(call(dom0, wire::kRm, zstrings({"/"})), "EINVAL");
   put("/a", {"n5"});
   put("/a/his", {"n6"});
-  EXPECT_EQ(call(guest, wire::kRm, zstrings({"/a"})), "OK");  // children of others go too
+  // also removes children of other owners
+  EXPECT_EQ(call(guest, wire::kRm, zstrings({"/a"})), "OK");
   EXPECT_EQ(read(dom0, "/a/his"), "ENOENT");
 }
 
-TEST_F(Guest, Watch_D8_EventsOnlyForWhatMayBeRead) {
+TEST_F(Guest, Watch_D8_FiresOnlyForReadableNodes) {
   put("/secret", {"n0"});
   put("/public", {"n0", "r5"});
   watch(guest, "/");
@@ -194,16 +197,16 @@ TEST_F(Guest, Watch_D8_EventsOnlyForWhatMayBeRead) {
   EXPECT_THAT(take(guest), ElementsAre("event /public t"));
 }
 
-TEST_F(Guest, Watch_D9_ReadOnTheParentIsEnough) {
+TEST_F(Guest, Watch_D9_ReadAccessToParentIsSufficient) {
   put("/pub", {"n0", "r5"});
   watch(guest, "/pub");
   put("/pub/priv", {"n0"});
   EXPECT_THAT(take(guest), ElementsAre("event /pub/priv t"));
-  EXPECT_EQ(write(dom0, "/pub/priv/deep", "1"), "OK");  // its parent is not readable
+  EXPECT_EQ(write(dom0, "/pub/priv/deep", "1"), "OK");  // the guest cannot read its parent
   EXPECT_THAT(take(guest), IsEmpty());
 }
 
-TEST_F(Guest, Watch_D7_WhoCouldReadBeforeHearsTheChangeOfPerms) {
+TEST_F(Guest, Watch_D7_PreviousReaderIsNotifiedOfPermissionChange) {
   put("/dir", {"n0"});
   put("/dir/a", {"n0", "r5"});
   watch(guest, "/dir/a");
@@ -213,7 +216,7 @@ TEST_F(Guest, Watch_D7_WhoCouldReadBeforeHearsTheChangeOfPerms) {
   EXPECT_THAT(take(guest), IsEmpty());
 }
 
-TEST_F(Guest, Watch_D7_RemovalIsJudgedByThePermsTheNodeHad) {
+TEST_F(Guest, Watch_D7_RemovalUsesPermissionsOfRemovedNode) {
   put("/dir", {"n0"});
   put("/dir/a", {"n0", "r5"});
   put("/dir/b", {"n0"});
@@ -223,7 +226,7 @@ TEST_F(Guest, Watch_D7_RemovalIsJudgedByThePermsTheNodeHad) {
   EXPECT_THAT(take(guest), ElementsAre("event /dir/a t"));
 }
 
-TEST_F(Guest, Watch_D13_InATransactionTheParentIsNotAskedAboutARemoval) {
+TEST_F(Guest, Watch_D13_RemovalInTransactionIgnoresParentPermissions) {
   put("/pub", {"n0", "r5"});
   put("/pub/priv", {"n0"});
   put("/pub/open", {"n0", "r5"});
@@ -235,7 +238,7 @@ TEST_F(Guest, Watch_D13_InATransactionTheParentIsNotAskedAboutARemoval) {
   EXPECT_THAT(take(guest), ElementsAre("event /pub/open t"));
 }
 
-TEST_F(Guest, Watch_B9_InitialEventAsksNobodysPermission) {
+TEST_F(Guest, Watch_B9_InitialEventSkipsPermissionCheck) {
   put("/secret", {"n0"});
   begin(guest, wire::kWatch, zstrings({"/secret", "tok"}));
   EXPECT_THAT(take(guest), ElementsAre("OK", "event /secret tok"));
@@ -243,7 +246,7 @@ TEST_F(Guest, Watch_B9_InitialEventAsksNobodysPermission) {
   EXPECT_THAT(take(guest), ElementsAre("OK", "event device rel"));
 }
 
-TEST_F(Guest, Watch_D3_RelativeWatchHearsRelativePaths) {
+TEST_F(Guest, Watch_D3_RelativeWatchReportsRelativePaths) {
   put("/local/domain/5", {"n5"});
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"device", "rel"})), "OK");
   (void)take(guest);
@@ -260,7 +263,7 @@ TEST_F(Guest, Watch_D14_IdenticalQueuedEventsMerge) {
   EXPECT_THAT(take(guest), ElementsAre("event /a t"));
 }
 
-TEST_F(Guest, Watch_D14_SpecialEventsAreExempt) {
+TEST_F(Guest, Watch_D14_SpecialEventsAreNotMerged) {
   auto& watcher = connect();
   ASSERT_EQ(call(watcher, wire::kWatch, zstrings({"@releaseDomain", "t"})), "OK");
   (void)take(watcher);
@@ -270,7 +273,7 @@ TEST_F(Guest, Watch_D14_SpecialEventsAreExempt) {
   EXPECT_THAT(take(watcher), ElementsAre("event @releaseDomain t", "event @releaseDomain t"));
 }
 
-TEST_F(Guest, Watch_D19_SetPermsOfASpecialNodeFiresNothingAndOtherNamesAreEnoent) {
+TEST_F(Guest, Watch_D19_SetPermsOnSpecialNodeFiresNothingAndUnknownNameIsEnoent) {
   watch(guest, "@releaseDomain");
   set_perms("@releaseDomain", {"n0", "r5"});
   EXPECT_THAT(take(guest), IsEmpty());
@@ -278,7 +281,7 @@ TEST_F(Guest, Watch_D19_SetPermsOfASpecialNodeFiresNothingAndOtherNamesAreEnoent
   EXPECT_EQ(call(guest, wire::kGetPerms, zstrings({"@introduceDomain"})), "EACCES");
 }
 
-TEST_F(Guest, ResetWatches_J25_InsideATransactionEndsItAndDoesNotCrash) {
+TEST_F(Guest, ResetWatches_J25_InsideTransactionEndsItWithoutCrashing) {
   put("/a", {"n5"});
   const auto id = start(guest);
   EXPECT_EQ(write(guest, "/a", "1", id), "OK");
@@ -293,7 +296,7 @@ TEST_F(Guest, ResetWatches_J25_InsideATransactionEndsItAndDoesNotCrash) {
   EXPECT_EQ(read(guest, "/a"), "2");
 }
 
-TEST_F(Guest, Transactions_B12_AreTheConnectionsOwn) {
+TEST_F(Guest, Transactions_B12_ArePrivateToTheirConnection) {
   const auto id = start(guest);
   auto& same_domain = connect(5);
   EXPECT_EQ(read(same_domain, "/a", id), "ENOENT");
@@ -303,7 +306,7 @@ TEST_F(Guest, Transactions_B12_AreTheConnectionsOwn) {
   EXPECT_EQ(server.branch_count(), 1U);
 }
 
-TEST_F(Guest, Events_A14_StalledClientStaysConnectedAndItsQueueIsCoalescedAtTheLimit) {
+TEST_F(Guest, Events_A14_StalledClientStaysConnectedAndQueueIsCoalescedAtLimit) {
   watch(dom0, "/big");
   auto& idle = connect();
   const std::string token(3000, 't');
@@ -321,10 +324,10 @@ TEST_F(Guest, Events_A14_StalledClientStaysConnectedAndItsQueueIsCoalescedAtTheL
   EXPECT_EQ(events.front(), "event /big " + token);
   EXPECT_EQ(events.back(), "event /big/n7999 " + token);
   EXPECT_EQ(write(dom0, "/big/n1", "x"), "OK");
-  EXPECT_THAT(take(idle), ElementsAre("event /big/n1 " + token)) << "it is up to date";
+  EXPECT_THAT(take(idle), ElementsAre("event /big/n1 " + token)) << "normal delivery has resumed";
 }
 
-TEST_F(Guest, Watch_J9_EventThatFitsNoMessageIsDropped) {
+TEST_F(Guest, Watch_J9_DropsEventThatExceedsMaxPayload) {
   const std::string token(4080, 't');
   ASSERT_EQ(call(guest, wire::kWatch, zstrings({"/a", token})), "OK");
   (void)take(guest);

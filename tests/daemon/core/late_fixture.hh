@@ -1,5 +1,5 @@
-// Servers whose journal makes records safe after the request: when the test says so, or when the
-// pass ends.
+// Variants of CoreTest in which a record becomes durable only after its request has been executed:
+// either under the test's control or at the end of the loop iteration.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -11,7 +11,7 @@
 
 namespace vxs::test {
 
-// Safe when the test says so.
+// Records become durable only when the test calls make_durable().
 class Later : public CoreTest {
  protected:
   Later() : CoreTest(FakeJournal::Mode::kLater) {}
@@ -22,13 +22,13 @@ class Later : public CoreTest {
     journal.make_safe(journal.last_seq());
     server.end_of_pass();
   }
-  // A write, safe and answered.
+  // Writes a node, makes the write durable and consumes the reply.
   void put(daemon::Connection& connection, const std::string& path, const std::string& value) {
     begin(connection, wire::kWrite, zstrings({path}) + value);
     safe();
     ASSERT_THAT(take(connection), testing::Contains("OK"));
   }
-  // A watch, safe and answered, its first event taken.
+  // Adds a watch, makes it durable, and consumes the reply and the initial event.
   void watch(daemon::Connection& connection, const std::string& path, const std::string& token) {
     begin(connection, wire::kWatch, zstrings({path, token}));
     safe();
@@ -41,7 +41,7 @@ class Later : public CoreTest {
   }
 };
 
-// pwrite segments: safe at the end of the pass.
+// Records become durable at the end of the loop iteration, as with pwrite segments.
 class OnFlush : public CoreTest {
  protected:
   OnFlush() : CoreTest(FakeJournal::Mode::kOnFlush) {}

@@ -14,7 +14,7 @@ namespace {
 
 using protocol::Header;
 
-// The payloads that may leave, NULs shown as '|'; takes them.
+// Removes the released messages and returns their payloads, with NUL shown as '|'.
 std::vector<std::string> take(Outbox& outbox) {
   std::vector<std::string> payloads;
   while (true) {
@@ -32,8 +32,9 @@ void reply(Outbox& outbox, const std::string& payload, Seq required, Seq safe) {
 }
 using Payloads = std::vector<std::string>;
 
-/// Tokens that have, behind the path "/abcdef", one hash in libstdc++ (MurmurHash64A with a fixed
-/// seed): whatever the first eight bytes lead to, the next eight lead back.
+/// Returns tokens that, appended to the path "/abcdef", all have the same hash in libstdc++
+/// (MurmurHash64A with a fixed seed). The second eight bytes of each token cancel the effect of the
+/// first eight on the hash state.
 std::vector<std::string> tokens_of_one_hash(std::size_t count) {
   constexpr std::uint64_t kMultiplier = 0xc6a4a7935bd1e995;
   std::uint64_t inverse = kMultiplier;
@@ -56,9 +57,9 @@ std::vector<std::string> tokens_of_one_hash(std::size_t count) {
   return tokens;
 }
 
-// Found by a security reading: a guest's transaction queued 31,000 events of one hash, 5 s of
-// steps.
-TEST(Outbox, Bug_EventsThatAreChosenToCollideCostWhatOthersDo) {
+// Regression test, found in a security review: a guest's transaction could queue 31,000 events with
+// the same hash, which took 5 s to process.
+TEST(Outbox, Bug_HashCollisionsDoNotSlowDownEvents) {
   constexpr std::size_t kEvents = 10'000;
   const auto queue_and_expire = [](const std::vector<std::string>& tokens) {
     return test::cpu_us([&] {
@@ -73,7 +74,7 @@ TEST(Outbox, Bug_EventsThatAreChosenToCollideCostWhatOthersDo) {
   EXPECT_LT(queue_and_expire(colliding), 10 * queue_and_expire(others));
 }
 
-TEST(Outbox, WhatDependsOnNothingUnsafeMayLeaveAtOnce) {
+TEST(Outbox, ReleasesRepliesWithDurableDependenciesImmediately) {
   test::AttachedOutbox outbox;
   EXPECT_TRUE(outbox.empty());
   reply(outbox, "a", 0, 5);
@@ -82,7 +83,7 @@ TEST(Outbox, WhatDependsOnNothingUnsafeMayLeaveAtOnce) {
   EXPECT_TRUE(outbox.empty());
 }
 
-TEST(Outbox, LeavesInOrderAndOnlyWhenSafe) {
+TEST(Outbox, ReleasesInOrderOnceDurable) {
   test::AttachedOutbox outbox;
   reply(outbox, "safe", 5, 5);
   reply(outbox, "six", 6, 5);
@@ -98,7 +99,7 @@ TEST(Outbox, LeavesInOrderAndOnlyWhenSafe) {
   EXPECT_TRUE(outbox.empty());
 }
 
-TEST(Outbox, Watch_D14_QueuedEventMergesAndSentOneDoesNot) {
+TEST(Outbox, Watch_D14_MergesWithQueuedEventButNotWithSentEvent) {
   test::AttachedOutbox outbox;
   EXPECT_TRUE(outbox.append_event("/a", "t", true, 0, 0));
   EXPECT_FALSE(outbox.append_event("/a", "t", true, 0, 0));
@@ -108,18 +109,18 @@ TEST(Outbox, Watch_D14_QueuedEventMergesAndSentOneDoesNot) {
   EXPECT_TRUE(outbox.append_event("/a", "t", true, 0, 0));
 }
 
-TEST(Outbox, SafeEventIsNotMergedIntoOneThatMayBeLost) {
+TEST(Outbox, DoesNotMergeDurableEventIntoHeldEvent) {
   test::AttachedOutbox outbox;
   EXPECT_TRUE(outbox.append_event("/a", "t", true, 6, 5));
   EXPECT_TRUE(outbox.append_event("/a", "t", true, 0, 5));
 }
 
-TEST(Outbox, CompactsWhileMuchIsSentAndSomeWaits) {
+TEST(Outbox, CompactionPreservesHeldMessages) {
   test::AttachedOutbox outbox;
   for (int i = 0; i < 100; ++i) reply(outbox, std::string(1000, 's'), 1, 1);
   EXPECT_TRUE(outbox.append_event("/waits", "t", true, 2, 1));
   reply(outbox, "and so does this", 3, 1);
-  EXPECT_EQ(take(outbox).size(), 100U);  // compacts on the way, marks and events move with it
+  EXPECT_EQ(take(outbox).size(), 100U);  // triggers compaction; the held messages must stay intact
   EXPECT_EQ(outbox.unsent(), 2 * protocol::kHeaderSize + 9 + 16);
   outbox.release(2);
   EXPECT_EQ(take(outbox), Payloads{"/waits|t|"});
@@ -127,7 +128,7 @@ TEST(Outbox, CompactsWhileMuchIsSentAndSomeWaits) {
   EXPECT_EQ(take(outbox), Payloads{"and so does this"});
 }
 
-TEST(Outbox, PartialSendsAtEveryByteKeepTheStream) {
+TEST(Outbox, PartialSendsOfAnySizePreserveStream) {
   for (std::size_t step = 1; step < 40; ++step) {
     test::AttachedOutbox outbox;
     std::string expected;
@@ -147,8 +148,9 @@ TEST(Outbox, PartialSendsAtEveryByteKeepTheStream) {
   }
 }
 
-// Bug: a ring that was out of memory once stayed dead, though it was introduced or connected anew.
-TEST(Outbox, Bug_A18_A20_WhatBeginsAnewHasRoomAgain) {
+// Regression test: a ring that had run out of memory stayed unusable even after it was reintroduced
+// or reconnected.
+TEST(Outbox, Bug_A18_A20_ClearRecoversFromOverflow) {
   test::AttachedOutbox outbox;
   reply(outbox, std::string(SessionArea::Options().output_limit, 'x'), 0, 0);
   reply(outbox, "incomplete without it", 0, 0);

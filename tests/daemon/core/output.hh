@@ -1,4 +1,4 @@
-// Outboxes where there is no transport: their bytes lie in a session area of the test's own.
+// Helpers for using an Outbox without a transport. The output is stored in a private session area.
 #pragma once
 
 #include <memory>
@@ -8,7 +8,7 @@
 
 namespace vxs::test {
 
-// A new session's output. It lives as long as the program.
+// Returns the output stream of a new session. It stays valid until the program exits.
 inline daemon::SessionStream& new_output() {
   static const auto area = daemon::SessionArea::create({.slots = 2048, .is_private = true}).value();
   return area->open_slot({}).value()->output();
@@ -22,14 +22,15 @@ class AttachedOutbox final : public daemon::Outbox {
     return merge_event(path, token, options) == Merged::kNo &&
            Outbox::append_event(path, token, options);
   }
-  // An event that depends on the record `required`, when those up to `safe` are safe.
+  // Appends an event that depends on record `required`, given that all records up to `durable` are
+  // durable.
   bool append_event(std::string_view path, std::string_view token, bool merge, Seq required,
                     Seq safe) {
     return append_event(path, token, {.merge = merge, .required = required > safe ? required : 0});
   }
 };
 
-// The connection, whose output may be looked at from now on.
+// Attaches an output stream to `connection` so that the test can read its messages.
 inline daemon::Connection& with_output(daemon::Connection& connection) {
   connection.outbox.attach(new_output(), 0, 0);
   return connection;

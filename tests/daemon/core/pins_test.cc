@@ -1,4 +1,5 @@
-// What open transactions pin is freed at a steady pace, by ticks and never by requests.
+// Open transactions keep old versions of the tree in memory. These tests check that the versions
+// are freed by rebasing at a bounded rate, from tick() and never while a request is being executed.
 #include <algorithm>
 
 #include "tests/daemon/core/core_fixture.hh"
@@ -17,7 +18,8 @@ class FewBases : public CoreTest {
   explicit FewBases(FakeJournal::Mode mode = FakeJournal::Mode::kImmediate)
       : CoreTest(mode, with({.bases = 4})) {}
 
-  // Transactions of `others`, each on a version of its own, until there are too many of those.
+  // Starts transactions on `others`, each with a different base version, until the limit on bases
+  // is exceeded.
   void start_on_many_versions(daemon::Connection& others) {
     for (int i = 0; i < 10; ++i) {
       begin(others, wire::kTransactionStart, zstrings({""}));
@@ -29,9 +31,10 @@ class FewBases : public CoreTest {
   }
 };
 
-// Bug: the 65th base moved the oldest, within START: each cheap START made the daemon replay
-// another guest's transaction of tens of thousands of requests, while all others waited.
-TEST_F(FewBases, Bug_AStartDoesNotReplayTheTransactionsOfOthers) {
+// Regression test: a TRANSACTION_START that created the 65th base rebased the oldest one. Each
+// cheap request could thus make the daemon replay tens of thousands of requests from another
+// guest's transaction while all other clients waited.
+TEST_F(FewBases, Bug_TransactionStartDoesNotRebaseOtherTransactions) {
   auto& slow = connect();
   auto& others = connect();
   const auto id = start(slow);
@@ -47,8 +50,8 @@ class FewBasesOnDisk : public FewBases {
   FewBasesOnDisk() : FewBases(FakeJournal::Mode::kOnFlush) {}
 };
 
-// The same, in every pass that made something safe.
-TEST_F(FewBasesOnDisk, Bug_TheEndOfAPassDoesNotReplayTransactions) {
+// Regression test: the same rebase happened in every loop iteration that made a record durable.
+TEST_F(FewBasesOnDisk, Bug_EndOfIterationDoesNotRebaseTransactions) {
   auto& slow = connect();
   auto& others = connect();
   const auto id = start(slow);
@@ -64,7 +67,7 @@ class FewOperations : public CoreTest {
   FewOperations() : CoreTest(FakeJournal::Mode::kImmediate, with({.age_us = 1000, .steps = 50})) {}
 };
 
-TEST_F(FewOperations, ATickReplaysNoMoreThanItsStep) {
+TEST_F(FewOperations, TickStaysWithinStepBudget) {
   auto& client = connect();
   auto& writer = connect();
   std::vector<std::uint32_t> ids;
@@ -90,8 +93,9 @@ class LittlePinned : public CoreTest {
   LittlePinned() : CoreTest(FakeJournal::Mode::kImmediate, with({.bytes = kLimit})) {}
 };
 
-// The bound: the limit, and what is written between two ticks (here 200 nodes of 50 siblings).
-TEST_F(LittlePinned, Pins_Design4_TicksBoundWhatAThousandTransactionsPin) {
+// Memory is bounded by the limit plus the data written between two ticks (here 200 nodes, in
+// directories of 50).
+TEST_F(LittlePinned, TicksBoundMemoryOfThousandTransactions) {
   constexpr int kNodes = 2000;
   constexpr int kBetweenTicks = 200;
   constexpr std::size_t kWrittenBetweenTicks = 256 * 1024;
@@ -126,18 +130,18 @@ class MuchPinned : public CoreTest {
   MuchPinned() : CoreTest(FakeJournal::Mode::kImmediate, with({.bytes = 16 * 1024, .steps = 2})) {}
 };
 
-TEST_F(MuchPinned, WhatIsPinnedBeyondTheLimitGoesOnBetweenRequests) {
+TEST_F(MuchPinned, RebasesInStepsUntilBelowLimit) {
   auto& writer = connect();
   auto& client = connect();
   for (int i = 0; i < 64; ++i) {
     (void)read(client, "/none", start(client));
-    // Each base pins a value of its own.
+    // Each base retains a different value.
     const std::string value(4000, static_cast<char>('a' + i % 26));
     ASSERT_EQ(write(writer, "/large", value), "OK");
   }
   const std::size_t before = head.pinned_bytes();
   EXPECT_GT(before, 63U * 4000);
-  EXPECT_TRUE(server.tick());  // urgent still
+  EXPECT_TRUE(server.tick());  // still over the limit
   EXPECT_LT(head.pinned_bytes(), before);
   int more = 0;
   while (server.move_old_bases()) ASSERT_LT(++more, 100);

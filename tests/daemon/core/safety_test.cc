@@ -1,4 +1,5 @@
-// What leaves when.
+// Tests that replies and watch events are held until the records that they depend on are durable,
+// and that journal errors are reported to clients.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/core/late_fixture.hh"
@@ -12,23 +13,23 @@ using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::Not;
 
-// Found by killing daemons of policy disk: the sync thread made a reply's record safe between two
-// looks of the dispatcher, and the connection waited for ever.
-TEST_F(Later, AReplyIsNotForgottenWhenItsRecordBecomesSafeWhileItIsQueued) {
+// Regression test, found by crash testing with `--durability disk`: if the sync thread made a
+// reply's record durable between two checks by the server, the connection waited indefinitely.
+TEST_F(Later, ReleasesReplyWhoseRecordBecomesDurableWhileQueueing) {
   auto& writer = connect();
   auto& reader = connect();
   begin(writer, wire::kWrite, zstrings({"/a"}) + "1");
   server.end_of_pass();
   journal.safe_after_next_look = true;
   begin(reader, wire::kRead, zstrings({"/a"}));
-  (void)journal.safe_seq();  // now it is
+  (void)journal.safe_seq();  // the record is durable from here on
   server.end_of_pass();
   EXPECT_THAT(take(writer), Contains("OK"));
   EXPECT_THAT(take(reader), ElementsAre("1"));
   EXPECT_TRUE(reader.ready());
 }
 
-TEST_F(CoreTest, ImmediateJournal_AnswersLeaveAtOnce) {
+TEST_F(CoreTest, ImmediateJournal_RepliesAreNotHeld) {
   auto& client = connect();
   EXPECT_EQ(write(client, "/a", "1"), "OK");
   EXPECT_EQ(read(client, "/a"), "1");
@@ -45,7 +46,7 @@ TEST_F(CoreTest, JournalFull_WriteGetsEnospcAndNothingChanges) {
   EXPECT_EQ(call(client, wire::kRm, zstrings({"/a"})), "ENOSPC");
   EXPECT_EQ(read(client, "/a"), "1");
   EXPECT_THAT(take(watcher), IsEmpty());
-  EXPECT_EQ(observer.errors.size(), 1U);  // said loudly, and once
+  EXPECT_EQ(observer.errors.size(), 1U);  // logged once, as an error
   journal.append_errno = EIO;
   EXPECT_EQ(write(client, "/a", "2"), "EIO");
   journal.append_errno = EROFS;
@@ -55,8 +56,8 @@ TEST_F(CoreTest, JournalFull_WriteGetsEnospcAndNothingChanges) {
   EXPECT_THAT(observer.infos, ElementsAre(HasSubstr("writes resumed")));
 }
 
-// It promised that writes would be accepted again by themselves.
-TEST_F(CoreTest, Bug_ADamagedJournalIsSaidToStayReadOnlyAndWhatToDo) {
+// Regression test: the log message wrongly promised that writes would resume automatically.
+TEST_F(CoreTest, Bug_DamagedJournalLogsPermanentErrorWithRemedy) {
   auto& client = connect();
   journal.append_errno = EIO;
   journal.is_damaged = true;
@@ -75,7 +76,7 @@ TEST_F(CoreTest, Bug_ADamagedJournalIsSaidToStayReadOnlyAndWhatToDo) {
   EXPECT_THAT(observer.errors[1], HasSubstr("as soon as"));
 }
 
-TEST_F(CoreTest, JournalFull_TransactionGetsEnospcAndIsGone) {
+TEST_F(CoreTest, JournalFull_CommitGetsEnospcAndEndsTransaction) {
   auto& client = connect();
   const auto id = start(client);
   EXPECT_EQ(write(client, "/a", "1", id), "OK");
@@ -86,7 +87,7 @@ TEST_F(CoreTest, JournalFull_TransactionGetsEnospcAndIsGone) {
   EXPECT_EQ(server.branch_count(), 0U);
 }
 
-TEST_F(CoreTest, JournalFull_ConflictIsStillAnsweredEagain) {
+TEST_F(CoreTest, JournalFull_ConflictStillGetsEagain) {
   auto& client = connect();
   EXPECT_EQ(write(client, "/a", "1"), "OK");
   const auto id = start(client);
@@ -97,7 +98,7 @@ TEST_F(CoreTest, JournalFull_ConflictIsStillAnsweredEagain) {
   EXPECT_EQ(end(client, id), "EAGAIN");
 }
 
-TEST_F(Later, ReplyToAWriteLeavesWhenItIsSafe) {
+TEST_F(Later, HoldsWriteReplyUntilDurable) {
   auto& client = connect();
   begin(client, wire::kWrite, zstrings({"/a"}) + "1");
   EXPECT_FALSE(client.ready());
@@ -112,13 +113,13 @@ TEST_F(Later, ReplyToAWriteLeavesWhenItIsSafe) {
   EXPECT_THAT(dirty, Contains(&client));
 }
 
-TEST_F(Later, ReadWaitsForEverythingItsHeadContains) {
+TEST_F(Later, HoldsReadReplyUntilHeadIsDurable) {
   auto& writer = connect();
   auto& reader = connect();
   begin(writer, wire::kWrite, zstrings({"/a"}) + "1");
   begin(reader, wire::kRead, zstrings({"/a"}));
   auto& other = connect();
-  begin(other, wire::kGetPerms, zstrings({"/"}));  // untouched by the write, and yet
+  begin(other, wire::kGetPerms, zstrings({"/"}));  // waits although the write does not affect it
   EXPECT_THAT(take(reader), IsEmpty());
   EXPECT_THAT(take(other), IsEmpty());
   safe();
@@ -126,7 +127,7 @@ TEST_F(Later, ReadWaitsForEverythingItsHeadContains) {
   EXPECT_THAT(take(other), ElementsAre("n0"));
 }
 
-TEST_F(Later, EventWaitsForItsRecord) {
+TEST_F(Later, HoldsEventUntilDurable) {
   auto& watcher = connect();
   auto& writer = connect();
   watch(watcher, "/a", "t");
@@ -136,29 +137,29 @@ TEST_F(Later, EventWaitsForItsRecord) {
   EXPECT_THAT(take(watcher), ElementsAre("event /a t"));
 }
 
-TEST_F(Later, RequestThatAsksNothingOfTheStoreNeedNotWait) {
+TEST_F(Later, DoesNotHoldReplyThatIsIndependentOfStore) {
   auto& writer = connect();
   auto& other = connect();
   begin(writer, wire::kWrite, zstrings({"/a"}) + "1");
   EXPECT_EQ(call(other, wire::kGetDomainPath, zstrings({"5"})), "/local/domain/5");
 }
 
-// Bug: an old base moved to a head that was not safe, and its transaction's reads told what could
-// still be lost.
-TEST_F(Later, OldBasesMoveToSafeVersionsOnly) {
+// Regression test: an old transaction was rebased onto a head that was not yet durable, so its
+// reads exposed data that could still be lost.
+TEST_F(Later, RebasesOnlyOntoDurableVersions) {
   auto& client = connect();
   auto& writer = connect();
   put(writer, "/a", "old");
   const auto id = safe_start(client);
   EXPECT_EQ(write(client, "/b", "mine", id), "OK");
-  clock.now_us += 60'000'000;  // older than any base may become
+  clock.now_us += 60'000'000;  // exceeds the maximum age of a base
   begin(writer, wire::kWrite, zstrings({"/a"}) + "new");
   (void)server.tick();
   EXPECT_EQ(read(client, "/a", id), "old");
   EXPECT_EQ(read(client, "/b", id), "mine");
 }
 
-TEST_F(Later, OldBasesMoveWithTheTickAfterTheHeadIsSafe) {
+TEST_F(Later, RebasesOnFirstTickAfterHeadIsDurable) {
   auto& client = connect();
   auto& writer = connect();
   const auto id = safe_start(client);
@@ -168,11 +169,11 @@ TEST_F(Later, OldBasesMoveWithTheTickAfterTheHeadIsSafe) {
   EXPECT_EQ(read(client, "/none", id), "ENOENT");
   safe();
   (void)server.tick();
-  EXPECT_EQ(read(client, "/a", id), "new");  // it had not looked: unobservable
+  EXPECT_EQ(read(client, "/a", id), "new");  // /a was not read before, so rebasing is safe
 }
 
-// Two busy clients and a disk: the newest version is never safe.
-TEST_F(Later, OldBasesMoveThoughTheNewestVersionIsNeverSafe) {
+// With two busy clients and a slow disk, the newest version is never durable.
+TEST_F(Later, RebasesEvenIfHeadIsNeverDurable) {
   auto& client = connect();
   auto& writer = connect();
   const auto id = safe_start(client);
@@ -184,7 +185,7 @@ TEST_F(Later, OldBasesMoveThoughTheNewestVersionIsNeverSafe) {
   EXPECT_EQ(read(client, "/a", id), "safe");
 }
 
-TEST_F(Later, SafeVersionIsTheNewestSafeOne) {
+TEST_F(Later, TracksNewestDurableVersion) {
   auto& writer = connect();
   put(writer, "/a", "1");
   const auto before = server.log().safe_version();
@@ -198,7 +199,7 @@ TEST_F(Later, SafeVersionIsTheNewestSafeOne) {
   EXPECT_EQ(server.log().safe_version().tree.find("/a")->value(), "2");
 }
 
-TEST_F(Later, ConnectionThatGoesWhileItsReplyWaitsIsForgotten) {
+TEST_F(Later, HandlesDisconnectWhileReplyIsHeld) {
   auto& writer = connect();
   auto& other = connect();
   begin(writer, wire::kWrite, zstrings({"/a"}) + "1");
@@ -207,8 +208,8 @@ TEST_F(Later, ConnectionThatGoesWhileItsReplyWaitsIsForgotten) {
   EXPECT_EQ(read(other, "/a"), "1");
 }
 
-// The daemon ends there (tests/crash/kept_disk_test.cc).
-TEST_F(Later, NothingLeavesAnyMoreWhenTheJournalLostRecords) {
+// A real daemon exits at this point (see tests/crash/kept_disk_test.cc).
+TEST_F(Later, ReleasesNothingAfterJournalLosesRecords) {
   auto& writer = connect();
   auto& watcher = connect();
   watch(watcher, "/a", "t");
@@ -224,8 +225,9 @@ TEST_F(Later, NothingLeavesAnyMoreWhenTheJournalLostRecords) {
   EXPECT_EQ(server.log().safe_version().tree.find("/a"), nullptr);
 }
 
-// It was answered at once: a power cut then brought back what it was told is gone.
-TEST_F(Later, Bug_ATransactionThatFindsItsChangesMadeWaitsForTheirRecords) {
+// Regression test: the transaction was acknowledged immediately, so a power failure could bring
+// back a node that the client had successfully removed.
+TEST_F(Later, Bug_RedundantTransactionWaitsForEarlierRecords) {
   auto& first = connect();
   auto& second = connect();
   put(first, "/a", "1");
@@ -238,7 +240,7 @@ TEST_F(Later, Bug_ATransactionThatFindsItsChangesMadeWaitsForTheirRecords) {
   EXPECT_THAT(take(second), ElementsAre("OK"));
 }
 
-TEST_F(OnFlush, EndOfPassReleases) {
+TEST_F(OnFlush, EndOfIterationReleasesReplies) {
   auto& client = connect();
   auto& reader = connect();
   begin(client, wire::kWrite, zstrings({"/a"}) + "1");

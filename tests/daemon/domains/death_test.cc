@@ -1,4 +1,5 @@
-// How domains end, and who hears of it (F6..F12, C16, D17..D19).
+// Tests for domain shutdown and destruction, and for the resulting watch events (F6..F12, C16,
+// D17..D19).
 #include "tests/daemon/domains/life_fixture.hh"
 
 namespace vxs::test {
@@ -12,7 +13,7 @@ class Death : public LifeTest {
   using LifeTest::LifeTest;
 };
 
-TEST_F(Death, F9_F10_NodesOfTheDeadGoWithTheirSubtreesOneEventPerRoot) {
+TEST_F(Death, F9_F10_RemovesOwnedSubtreesWithOneEventPerRoot) {
   (void)guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(put("/own", {"n5"}), "OK");
@@ -33,7 +34,7 @@ TEST_F(Death, F9_F10_NodesOfTheDeadGoWithTheirSubtreesOneEventPerRoot) {
   expect_index_matches();
 }
 
-TEST_F(Death, C16_TheDeadAreTakenOutOfAllLists) {
+TEST_F(Death, C16_RemovesDomainFromAllPermissionLists) {
   (void)guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(put("/a", {"n0", "r5", "b6"}), "OK");
@@ -50,8 +51,9 @@ TEST_F(Death, C16_TheDeadAreTakenOutOfAllLists) {
   expect_index_matches();
 }
 
-// The differential test found it, with another seed: the parent's permissions count for nodes only.
-TEST_F(Death, Bug_C8_D8_WhoMayReadTheRootIsNotThereforeToldOfOtherDomains) {
+// Regression test, found by the differential test: the parent's permissions apply only to ordinary
+// nodes, not to special paths.
+TEST_F(Death, Bug_C8_D8_ReadAccessToRootDoesNotGrantSpecialEvents) {
   auto& listener = guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(set_perms(*dom0, "/", {"n0", "r5"}), "OK");
@@ -62,7 +64,7 @@ TEST_F(Death, Bug_C8_D8_WhoMayReadTheRootIsNotThereforeToldOfOtherDomains) {
   EXPECT_THAT(heard(listener), IsEmpty());
 }
 
-TEST_F(Death, TheRootOfTheTreeStaysAndGoesToDom0) {
+TEST_F(Death, RootNodeIsKeptAndPassesToDom0) {
   (void)guest(5);
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   EXPECT_EQ(set_perms(*dom0, "/", {"r5"}), "OK");
@@ -71,7 +73,7 @@ TEST_F(Death, TheRootOfTheTreeStaysAndGoesToDom0) {
   EXPECT_EQ(read(*dom0, "/a"), "ENOENT");
 }
 
-TEST_F(Death, F7_DyingIsDeadAndShutdownIsNot) {
+TEST_F(Death, F7_DyingDomainIsReleasedButShutDownDomainIsNot) {
   (void)guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
@@ -86,7 +88,7 @@ TEST_F(Death, F7_DyingIsDeadAndShutdownIsNot) {
   EXPECT_EQ(is_introduced(6), "T");
 }
 
-TEST_F(Death, F8_J7_AnotherHandleOrUniqueIdIsAnotherLife) {
+TEST_F(Death, F8_J7_ChangedHandleOrUniqueIdMeansNewInstance) {
   (void)guest(5, 1);
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   EXPECT_EQ(put("/b", {"n0", "r5"}), "OK");
@@ -107,7 +109,7 @@ TEST_F(Death, F8_J7_AnotherHandleOrUniqueIdIsAnotherLife) {
   EXPECT_EQ(is_introduced(6), "F");
 }
 
-TEST_F(Death, F8_J7_AUniqueIdIdentifiesADomainWithoutARing) {
+TEST_F(Death, F8_J7_UniqueIdIdentifiesDomainWithoutRing) {
   hypervisor.make(5, 1, 100);
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   hypervisor.set_handle(5, 2);
@@ -127,7 +129,7 @@ TEST_F(Death, ScansDoNotQueryEachIntroducedDomain) {
   EXPECT_EQ(hypervisor.questions, 0);
 }
 
-TEST_F(Death, F8_AReleasedDomainGetsANewIncarnationDespiteItsUniqueId) {
+TEST_F(Death, F8_ReleasedDomainGetsNewIncarnationDespiteSameUniqueId) {
   hypervisor.make(5, 1, 100);
   EXPECT_EQ(introduce(5), "OK");
   const Incarnation first = run->domains.find(5)->incarnation;
@@ -136,7 +138,7 @@ TEST_F(Death, F8_AReleasedDomainGetsANewIncarnationDespiteItsUniqueId) {
   EXPECT_NE(run->domains.find(5)->incarnation, first);
 }
 
-TEST_F(Death, F8_LivesNeverShareAnIncarnation) {
+TEST_F(Death, F8_InstancesNeverShareIncarnation) {
   std::set<Incarnation> seen;
   for (std::uint8_t life = 1; life < 20; ++life) {
     EXPECT_TRUE(seen.insert(guest(5, life).caller().incarnation).second);
@@ -144,7 +146,7 @@ TEST_F(Death, F8_LivesNeverShareAnIncarnation) {
   }
 }
 
-TEST_F(Death, F8_RecordsOfDomainsThatWereNeverIntroducedGoSilently) {
+TEST_F(Death, F8_CleansUpNeverIntroducedDomainWithoutEvent) {
   hypervisor.make(5, 1);
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"5", "nodes", "7"}), "OK");
@@ -155,14 +157,14 @@ TEST_F(Death, F8_RecordsOfDomainsThatWereNeverIntroducedGoSilently) {
   EXPECT_THAT(heard(*dom0), IsEmpty());
 }
 
-TEST_F(Death, F12_Dom0NeverGoes) {
+TEST_F(Death, F12_Dom0IsNeverReleased) {
   hypervisor.exist.erase(0);
   scan();
   EXPECT_EQ(is_introduced(0), "T");
   EXPECT_TRUE(rings.rings.contains(0));
 }
 
-TEST_F(Death, A17_J10_AFrozenDomainIsReleasedWhenItDies) {
+TEST_F(Death, A17_J10_ReleasesDestroyedDomainWithDisabledRing) {
   auto& one = guest(5);
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
   server().freeze(one);
@@ -171,7 +173,7 @@ TEST_F(Death, A17_J10_AFrozenDomainIsReleasedWhenItDies) {
   EXPECT_THAT(heard(*dom0), ElementsAre("@releaseDomain r"));
 }
 
-TEST_F(Death, E7_TransactionsAndWatchesGoWithTheirDomain) {
+TEST_F(Death, E7_DropsTransactionsAndWatches) {
   auto& one = guest(5);
   EXPECT_EQ(watch(one, "/", "t"), "OK");
   EXPECT_EQ(call(one, wire::kTransactionStart, {""}), "1");
@@ -182,7 +184,7 @@ TEST_F(Death, E7_TransactionsAndWatchesGoWithTheirDomain) {
   EXPECT_EQ(write(*dom0, "/a", "1"), "OK");
 }
 
-TEST_F(Death, D17_D18_WhoHearsWhatOfARelease) {
+TEST_F(Death, D17_D18_ReleaseEventsDependOnWatchPathAndDepth) {
   auto& listener = guest(9, 9);
   (void)guest(5);
   EXPECT_EQ(watch(listener, "@releaseDomain", "plain"), "OK");
@@ -195,7 +197,7 @@ TEST_F(Death, D17_D18_WhoHearsWhatOfARelease) {
               ElementsAre("@releaseDomain plain", "@releaseDomain/5 one", "@releaseDomain/5 five"));
 }
 
-TEST_F(Death, D18_ShutdownsTellEachDomainAtOnceAndAllOfThemOnce) {
+TEST_F(Death, D18_ShutdownsFireOneEventPerDomainAndOnePlainEvent) {
   (void)guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "plain"), "OK");
@@ -217,7 +219,7 @@ TEST_F(Death, D14_SpecialEventsAreNeverMerged) {
   EXPECT_THAT(heard(*dom0), ElementsAre("@releaseDomain r", "@releaseDomain r"));
 }
 
-TEST_F(Death, D19_C8_SpecialEventsObeyTheNodesPermissions) {
+TEST_F(Death, D19_C8_SpecialEventsObeySpecialNodePermissions) {
   auto& one = guest(5);
   auto& two = guest(6, 2);
   for (auto* who : {&one, &two}) {
@@ -225,7 +227,7 @@ TEST_F(Death, D19_C8_SpecialEventsObeyTheNodesPermissions) {
     EXPECT_EQ(watch(*who, "@releaseDomain", "r"), "OK");
   }
   (void)guest(7, 3);
-  EXPECT_THAT(heard(one), IsEmpty());  // n0
+  EXPECT_THAT(heard(one), IsEmpty());  // the default permissions are n0
   EXPECT_EQ(set_perms(*dom0, "@introduceDomain", {"n0", "r5"}), "OK");
   EXPECT_EQ(set_perms(*dom0, "@releaseDomain", {"n0", "r6"}), "OK");
   (void)guest(8, 4);
@@ -235,7 +237,7 @@ TEST_F(Death, D19_C8_SpecialEventsObeyTheNodesPermissions) {
   EXPECT_EQ(set_perms(*dom0, "@fooDomain", {"n0"}), "ENOENT");
 }
 
-TEST_F(Death, D7_GuestsHearOfNodesTheyCouldReadBeforeTheirOwnerDied) {
+TEST_F(Death, D7_NotifiesGuestsThatCouldReadRemovedNodes) {
   auto& one = guest(5);
   auto& two = guest(6, 2);
   EXPECT_EQ(put("/a", {"n5", "r6"}), "OK");
@@ -252,7 +254,7 @@ class Orphans : public Death {
   Orphans() : Death(FakeJournal::Mode::kImmediate, {.lifecycle = {.keep_orphans = true}}) {}
 };
 
-TEST_F(Orphans, F9_J19_KeptNodesGoToDom0) {
+TEST_F(Orphans, F9_J19_KeptNodesPassToDom0) {
   (void)guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(put("/a", {"r5", "b6"}), "OK");
@@ -267,7 +269,7 @@ TEST_F(Orphans, F9_J19_KeptNodesGoToDom0) {
   expect_index_matches();
 }
 
-TEST_F(Death, F9_WhetherNodesAreKeptMayChangeBetweenTwoDeaths) {
+TEST_F(Death, F9_KeepOrphansCanChangeAtRunTime) {
   for (const bool keep : {false, true, false}) {
     (void)guest(5);
     EXPECT_EQ(put("/a", {"n5"}), "OK");
@@ -277,7 +279,7 @@ TEST_F(Death, F9_WhetherNodesAreKeptMayChangeBetweenTwoDeaths) {
   }
 }
 
-TEST_F(Death, J19_NodesOfTheDeadAreNotLeftToDom0) {
+TEST_F(Death, J19_Dom0DoesNotInheritNodesByDefault) {
   (void)guest(5);
   EXPECT_EQ(put("/dir", {"b5"}), "OK");
   EXPECT_EQ(set_perms(*dom0, "/dir", {"n0", "b5"}), "OK");
@@ -289,7 +291,7 @@ TEST_F(Death, J19_NodesOfTheDeadAreNotLeftToDom0) {
   EXPECT_EQ(server().lifecycle().nodes().size(), 0U);
 }
 
-TEST_F(Death, JournalThatRefusesIsTriedAgainAndTheRingGoesAtOnce) {
+TEST_F(Death, DetachesRingImmediatelyAndRetriesCleanupAfterJournalError) {
   (void)guest(5);
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
@@ -307,9 +309,10 @@ TEST_F(Death, JournalThatRefusesIsTriedAgainAndTheRingGoesAtOnce) {
   EXPECT_EQ(is_introduced(5), "F");
 }
 
-// Bug: until the journal took its end a dead domain was sent events, which nobody reads: each held
-// a request of the guest that caused it.
-TEST_F(Death, Bug_TheDeadWhoseEndTheJournalRefusesHearNothing) {
+// Regression test: until its removal was journalled, a destroyed domain was still sent watch
+// events. They were never read, and each one counted as an outstanding request of the guest that
+// caused it.
+TEST_F(Death, Bug_DestroyedDomainReceivesNoEventsWhileJournalFails) {
   auto& one = guest(5);
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   EXPECT_EQ(watch(one, "/a", "t"), "OK");
@@ -324,8 +327,9 @@ TEST_F(Death, Bug_TheDeadWhoseEndTheJournalRefusesHearNothing) {
   EXPECT_EQ(read(*dom0, "/a"), "ENOENT");
 }
 
-// Bug: it was tried once, at the start, and the next domain of that number had them.
-TEST_F(Death, Bug_NodesOfDomainsNobodyRemembersGoOnceTheJournalTakesIt) {
+// Regression test: the clean-up was attempted only once, at start-up. If it failed, the next domain
+// with the same domid inherited the nodes.
+TEST_F(Death, Bug_RemovesNodesOfUnknownDomainsOnceJournalRecovers) {
   (void)guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   const store::Tree tree = run->head.tree();
@@ -341,7 +345,7 @@ TEST_F(Death, Bug_NodesOfDomainsNobodyRemembersGoOnceTheJournalTakesIt) {
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
 }
 
-TEST_F(Death, JournalThatRefusesAShutdownTellsItLater) {
+TEST_F(Death, AnnouncesShutdownOnceJournalRecovers) {
   (void)guest(5);
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
   hypervisor.exist[5].shutdown = true;
@@ -353,7 +357,7 @@ TEST_F(Death, JournalThatRefusesAShutdownTellsItLater) {
   EXPECT_THAT(heard(*dom0), ElementsAre("@releaseDomain r"));
 }
 
-TEST_F(Death, ReleaseThatTheJournalRefusesChangesNothing) {
+TEST_F(Death, ReleaseRejectedByJournalChangesNothing) {
   auto& one = guest(5);
   EXPECT_EQ(put("/a", {"n5"}), "OK");
   EXPECT_EQ(watch(one, "/a", "t"), "OK");
@@ -365,7 +369,7 @@ TEST_F(Death, ReleaseThatTheJournalRefusesChangesNothing) {
   EXPECT_EQ(is_introduced(5), "T");
 }
 
-TEST_F(Death, J18_DeepTreesAreCleanedWithoutRecursion) {
+TEST_F(Death, J18_RemovesDeepTreesWithoutRecursion) {
   (void)guest(5);
   std::string path;
   for (int i = 0; i < 1000; ++i) path += "/x";
@@ -376,8 +380,9 @@ TEST_F(Death, J18_DeepTreesAreCleanedWithoutRecursion) {
   expect_index_matches();
 }
 
-// Bug: guests that died together, or one that many lists named, made everybody wait for 60 ms.
-TEST_F(Death, Bug_G7_OthersAreServedBetweenManyDeathsAndManyLists) {
+// Regression test: destroying several guests at once, or one that appeared in many permission
+// lists, blocked all clients for 60 ms.
+TEST_F(Death, Bug_G7_ServesClientsDuringLargeCleanup) {
   constexpr int kNodes = 600;
   (void)guest(5);
   (void)guest(6, 2);
@@ -399,8 +404,9 @@ TEST_F(Death, Bug_G7_OthersAreServedBetweenManyDeathsAndManyLists) {
   expect_index_matches();
 }
 
-// Bug: domains that own nothing did not count, so that one pass buried them all.
-TEST_F(Death, Bug_G7_OthersAreServedBetweenTheDeathsOfManyThatOwnNothing) {
+// Regression test: domains without nodes did not count towards the batch size, so a single loop
+// iteration cleaned up all of them.
+TEST_F(Death, Bug_G7_ServesClientsDuringCleanupOfManyEmptyDomains) {
   constexpr DomId kDomains = 600;
   for (DomId domid = 5; domid < 5 + kDomains; ++domid) (void)guest(domid);
   hypervisor.exist.clear();

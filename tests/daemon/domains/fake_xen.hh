@@ -1,4 +1,5 @@
-// A hypervisor and rings made of values: who exists, and what was asked of the rings.
+// In-memory fakes of Hypervisor and Rings. The test controls which domains exist and which rings
+// can be attached, and can inspect the ring operations that the server performed.
 #pragma once
 
 #include <cerrno>
@@ -19,13 +20,13 @@ namespace vxs::test {
 class FakeHypervisor final : public daemon::Hypervisor {
  public:
   std::map<DomId, daemon::DomainInfo> exist;
-  int fails = 0;  // errno of the questions about domains
-  int questions = 0;
+  int fails = 0;      // if non-zero, domain queries fail with this errno
+  int questions = 0;  // number of calls to domain()
 
   std::function<bool(DomId)> is_mapped = [](DomId) { return false; };
 
-  // A new domain; its handle begins with `life`. As in Xen, a domid is not reused while the ring of
-  // the previous domain is mapped: that domain is listed as dying until then.
+  // Creates a domain whose handle starts with `handle_byte`. As in Xen, a domid is not reused while
+  // the previous domain's ring is still mapped. Until then, that domain is listed as dying.
   void make(DomId domid, std::uint8_t life, std::uint64_t unique_id = 0) {
     daemon::DomainInfo info;
     info.domid = domid;
@@ -36,7 +37,7 @@ class FakeHypervisor final : public daemon::Hypervisor {
     exist[domid].dying = true;
     reuse_domids();
   }
-  // XEN_DOMCTL_setdomainhandle.
+  // Simulates XEN_DOMCTL_setdomainhandle.
   void set_handle(DomId domid, std::uint8_t first_byte) { exist.at(domid).handle = {first_byte}; }
   std::vector<daemon::DomainInfo> list() {
     reuse_domids();
@@ -93,11 +94,11 @@ class FakeRings final : public daemon::Rings {
     bool operator==(const Ring&) const = default;
   };
   std::map<DomId, Ring> rings;
-  std::set<DomId> broken;               // no such port
-  std::set<DomId> replaced;             // the page and port are those of a new domain
-  std::set<DomId> short_of;             // no memory for it
-  std::set<daemon::Port> unbindable;    // at a re-introduction
-  std::map<DomId, daemon::Port> pages;  // evtchn_port of the page (A23)
+  std::set<DomId> broken;               // attach() fails with EINVAL: no such port
+  std::set<DomId> replaced;             // the page and port belong to a new domain
+  std::set<DomId> short_of;             // attach() fails with ENOMEM
+  std::set<daemon::Port> unbindable;    // attach() fails with EINVAL for these ports
+  std::map<DomId, daemon::Port> pages;  // evtchn_port field of each ring page (A23)
   std::vector<std::string> log;
 
   tl::expected<daemon::Port, daemon::AttachError> attach(DomId domid, daemon::Port port,

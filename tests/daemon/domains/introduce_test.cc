@@ -1,4 +1,4 @@
-// INTRODUCE, RELEASE, RESUME, SET_TARGET, features: what the requests of B14..B20 do (F1..F6).
+// Tests for INTRODUCE, RELEASE, RESUME, SET_TARGET and the feature requests (B14..B20, F1..F6).
 #include "tests/daemon/domains/life_fixture.hh"
 
 namespace vxs::test {
@@ -9,13 +9,13 @@ using testing::IsEmpty;
 
 class Introduce : public LifeTest {};
 
-TEST_F(Introduce, A24_OwnRingIsServedFromTheStartWithoutTouchingItsIndices) {
+TEST_F(Introduce, A24_Dom0RingIsServedFromStartup) {
   ASSERT_TRUE(rings.rings.contains(0));
   EXPECT_TRUE(rings.rings.at(0).connection->caller().privileged);
   EXPECT_EQ(is_introduced(0), "T");
 }
 
-TEST_F(Introduce, F2_FirstIntroductionMapsServesAndTells) {
+TEST_F(Introduce, F2_FirstIntroductionAttachesRingAndFiresEvent) {
   EXPECT_EQ(watch(*dom0, "@introduceDomain", "i"), "OK");
   hypervisor.make(5, 1);
   EXPECT_EQ(is_introduced(5), "F");
@@ -29,14 +29,14 @@ TEST_F(Introduce, F2_FirstIntroductionMapsServesAndTells) {
   EXPECT_EQ(call(guest, wire::kGetFeature, ""), "15");
 }
 
-TEST_F(Introduce, A23_ThePagesPortIsTheOneThatIsRecorded) {
+TEST_F(Introduce, A23_RecordsPortFromRingPage) {
   hypervisor.make(5, 1);
   rings.pages[5] = 44;
   EXPECT_EQ(introduce(5, 9), "OK");
   EXPECT_EQ(run->domains.find(5)->remote_port, 44U);
 }
 
-TEST_F(Introduce, B14_BadArgumentsAreEinval) {
+TEST_F(Introduce, B14_InvalidArgumentsReturnEinval) {
   hypervisor.make(5, 1);
   EXPECT_EQ(call(*dom0, wire::kIntroduce, {"5", "1"}), "EINVAL");
   EXPECT_EQ(introduce(5, 0), "EINVAL");
@@ -46,7 +46,7 @@ TEST_F(Introduce, B14_BadArgumentsAreEinval) {
   EXPECT_EQ(call(*dom0, wire::kIntroduce, {"5", "1", "2", "more"}), "OK");
 }
 
-TEST_F(Introduce, B14_NoSuchDomainPageOrPortIsEinvalAndLeavesNothing) {
+TEST_F(Introduce, B14_MissingDomainPageOrPortReturnsEinvalWithoutSideEffects) {
   EXPECT_EQ(introduce(5), "EINVAL");
   hypervisor.make(5, 1);
   rings.broken.insert(5);
@@ -57,7 +57,7 @@ TEST_F(Introduce, B14_NoSuchDomainPageOrPortIsEinvalAndLeavesNothing) {
   EXPECT_EQ(introduce(5), "EINVAL");
 }
 
-TEST_F(Introduce, JournalThatRefusesLeavesTheDomainUnintroduced) {
+TEST_F(Introduce, JournalErrorLeavesDomainUnintroduced) {
   hypervisor.make(5, 1);
   journal.append_errno = ENOSPC;
   EXPECT_EQ(introduce(5), "ENOSPC");
@@ -66,7 +66,7 @@ TEST_F(Introduce, JournalThatRefusesLeavesTheDomainUnintroduced) {
   EXPECT_EQ(introduce(5), "OK");
 }
 
-TEST_F(Introduce, F3_SecondIntroductionBeginsAnewWithoutAnEvent) {
+TEST_F(Introduce, F3_SecondIntroductionResetsSessionWithoutEvent) {
   auto& one = guest(5);
   EXPECT_EQ(watch(*dom0, "@introduceDomain", "i"), "OK");
   EXPECT_EQ(watch(one, "/a", "t"), "OK");
@@ -82,7 +82,7 @@ TEST_F(Introduce, F3_SecondIntroductionBeginsAnewWithoutAnEvent) {
   EXPECT_THAT(heard(one), IsEmpty());
 }
 
-TEST_F(Introduce, A18_SecondIntroductionRevivesAFrozenRing) {
+TEST_F(Introduce, A18_SecondIntroductionReenablesDisabledRing) {
   auto& one = guest(5);
   server().freeze(one);
   EXPECT_EQ(is_introduced(5), "T");
@@ -90,7 +90,7 @@ TEST_F(Introduce, A18_SecondIntroductionRevivesAFrozenRing) {
   EXPECT_TRUE(one.ready());
 }
 
-TEST_F(Introduce, F5_TheStoreDomainKeepsItsRing) {
+TEST_F(Introduce, F5_StoreDomainKeepsItsRing) {
   auto& own = *rings.rings.at(0).connection;
   EXPECT_EQ(watch(own, "/a", "t"), "OK");
   EXPECT_EQ(introduce(0, 7), "EINVAL");
@@ -100,7 +100,7 @@ TEST_F(Introduce, F5_TheStoreDomainKeepsItsRing) {
   EXPECT_THAT(heard(own), ElementsAre("/a t"));
 }
 
-TEST_F(Introduce, F6_ReleaseEndsTheLifeAndTellsOthersOnly) {
+TEST_F(Introduce, F6_ReleaseRemovesDomainAndNotifiesOnlyOthers) {
   auto& one = guest(5);
   auto& other = guest(6, 2);
   EXPECT_EQ(put("/local/domain/5", {"n5"}), "OK");
@@ -117,7 +117,7 @@ TEST_F(Introduce, F6_ReleaseEndsTheLifeAndTellsOthersOnly) {
   EXPECT_EQ(introduce(5), "OK");
 }
 
-TEST_F(Introduce, B15_ReleaseAndResumeRefuseDomainZeroAndStrangers) {
+TEST_F(Introduce, B15_ReleaseAndResumeRejectDom0AndUnknownDomains) {
   for (const auto type : {wire::kRelease, wire::kResume}) {
     EXPECT_EQ(call(*dom0, type, {"0"}), "EINVAL");
     EXPECT_EQ(call(*dom0, type, {"5"}), "ENOENT");
@@ -126,7 +126,7 @@ TEST_F(Introduce, B15_ReleaseAndResumeRefuseDomainZeroAndStrangers) {
   }
 }
 
-TEST_F(Introduce, F13_ResumeLetsAShutdownBeToldAgain) {
+TEST_F(Introduce, F13_ResumeAllowsShutdownToBeAnnouncedAgain) {
   (void)guest(5);
   EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
   hypervisor.exist[5].shutdown = true;
@@ -147,7 +147,7 @@ class Resumption : public Introduce {
     (void)guest(5);
     EXPECT_EQ(watch(*dom0, "@releaseDomain", "r"), "OK");
   }
-  /// Returns the number of events that the shutdown causes.
+  /// Shuts down dom5 and returns the number of watch events that this causes.
   std::size_t shut_down(std::uint8_t reason) {
     hypervisor.exist[5].shutdown = true;
     hypervisor.exist[5].shutdown_reason = reason;
@@ -157,7 +157,7 @@ class Resumption : public Introduce {
   void resume_in_xen() { hypervisor.exist[5].shutdown = false; }
 };
 
-TEST_F(Resumption, F13_ASecondIntroduceEndsAShutdown) {
+TEST_F(Resumption, F13_SecondIntroduceClearsShutdown) {
   for (const std::uint8_t reason : {kSoftReset, kSoftReset, kSuspend, kReboot}) {
     EXPECT_EQ(shut_down(reason), 1U);
     resume_in_xen();
@@ -167,7 +167,7 @@ TEST_F(Resumption, F13_ASecondIntroduceEndsAShutdown) {
   }
 }
 
-TEST_F(Resumption, F13_AScanThatFindsTheDomainRunningEndsAShutdown) {
+TEST_F(Resumption, F13_ScanClearsShutdownOfRunningDomain) {
   EXPECT_EQ(shut_down(kSuspend), 1U);
   resume_in_xen();
   scan();
@@ -175,7 +175,7 @@ TEST_F(Resumption, F13_AScanThatFindsTheDomainRunningEndsAShutdown) {
   EXPECT_EQ(shut_down(kSuspend), 1U);
 }
 
-TEST_F(Resumption, F13_ACrashBeforeResumeOrIntroduceIsAnnouncedOnce) {
+TEST_F(Resumption, F13_CrashBeforeResumeOrIntroduceIsAnnouncedOnce) {
   for (const bool xenopsd : {false, true}) {
     EXPECT_EQ(shut_down(kSuspend), 1U);
     resume_in_xen();
@@ -189,7 +189,7 @@ TEST_F(Resumption, F13_ACrashBeforeResumeOrIntroduceIsAnnouncedOnce) {
   }
 }
 
-TEST_F(Resumption, F13_IntroducingADomainThatIsStillShutDownAnnouncesNothing) {
+TEST_F(Resumption, F13_IntroducingShutDownDomainAnnouncesNothing) {
   EXPECT_EQ(shut_down(kCrash), 1U);
   for (int i = 0; i < 3; ++i) {
     EXPECT_EQ(introduce(5), "OK");
@@ -199,7 +199,7 @@ TEST_F(Resumption, F13_IntroducingADomainThatIsStillShutDownAnnouncesNothing) {
   EXPECT_THAT(heard(*dom0), IsEmpty());
 }
 
-TEST_F(Introduce, B16_TargetGivesTheStubDomainItsGuestsRights) {
+TEST_F(Introduce, B16_SetTargetGivesStubDomainRightsOfTarget) {
   auto& stub = guest(7);
   (void)guest(5, 2);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
@@ -211,7 +211,7 @@ TEST_F(Introduce, B16_TargetGivesTheStubDomainItsGuestsRights) {
   EXPECT_EQ(perms_of("/mine/below"), "n7 r9");
 }
 
-TEST_F(Introduce, B16_BothHaveToBeIntroducedGuests) {
+TEST_F(Introduce, B16_SetTargetRequiresTwoIntroducedGuests) {
   (void)guest(7);
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7", "5"}), "ENOENT");
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"5", "7"}), "ENOENT");
@@ -220,7 +220,7 @@ TEST_F(Introduce, B16_BothHaveToBeIntroducedGuests) {
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7"}), "EINVAL");
 }
 
-TEST_F(Introduce, F11_ATargetThatDiedGivesTheNextLifeNothing) {
+TEST_F(Introduce, F11_TargetDoesNotCarryOverToReusedDomid) {
   auto& stub = guest(7);
   (void)guest(5, 2);
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7", "5"}), "OK");
@@ -231,7 +231,7 @@ TEST_F(Introduce, F11_ATargetThatDiedGivesTheNextLifeNothing) {
   EXPECT_EQ(run->domains.find(7)->target, kDomIdInvalid);
 }
 
-TEST_F(Introduce, J4_StubDomainAndGuestDieTogether) {
+TEST_F(Introduce, J4_HandlesStubDomainAndTargetDestroyedTogether) {
   (void)guest(7);
   (void)guest(5, 2);
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"7", "5"}), "OK");
@@ -243,7 +243,7 @@ TEST_F(Introduce, J4_StubDomainAndGuestDieTogether) {
   EXPECT_EQ(rings.rings.size(), 1U);
 }
 
-TEST_F(Introduce, B19_B20_FeaturesBindTheDomainThatIsIntroducedLater) {
+TEST_F(Introduce, B19_B20_FeaturesApplyToDomainIntroducedLater) {
   hypervisor.make(5, 1);
   EXPECT_EQ(call(*dom0, wire::kSetFeature, {"6", "0"}), "ENOENT");
   EXPECT_EQ(call(*dom0, wire::kGetFeature, {"6"}), "ENOENT");
@@ -258,7 +258,7 @@ TEST_F(Introduce, B19_B20_FeaturesBindTheDomainThatIsIntroducedLater) {
   EXPECT_EQ(call(*dom0, wire::kGetFeature, {"5"}), "15");
 }
 
-TEST_F(Introduce, B23_InATransactionDomainsChangeAtOnce) {
+TEST_F(Introduce, B23_IntroduceInTransactionTakesEffectImmediately) {
   hypervisor.make(5, 1);
   const auto tx =
       static_cast<std::uint32_t>(std::stoul(call(*dom0, wire::kTransactionStart, {""})));
@@ -268,14 +268,14 @@ TEST_F(Introduce, B23_InATransactionDomainsChangeAtOnce) {
   EXPECT_EQ(is_introduced(5), "T");
 }
 
-TEST_F(Introduce, C13_J7_PermissionsAreBoundToTheLifeThatExistsWhenTheyAreSet) {
+TEST_F(Introduce, C13_J7_PermissionsBindToInstanceThatExistsWhenSet) {
   hypervisor.make(5, 1);
-  EXPECT_EQ(put("/a", {"n0", "r5"}), "OK");  // before it is introduced, as libxl does
+  EXPECT_EQ(put("/a", {"n0", "r5"}), "OK");  // before INTRODUCE, as libxl does
   auto& one = guest(5);
   EXPECT_EQ(read(one, "/a"), "v");
 }
 
-TEST_F(Introduce, B8_4_J17_UnknownDomainsAreStaleForEver) {
+TEST_F(Introduce, B8_4_J17_EntriesForUnknownDomainsStayStale) {
   EXPECT_EQ(put("/a", {"n0", "r5"}), "OK");
   EXPECT_EQ(put("/b", {"n5"}), "ENOENT");
   auto& one = guest(5);
@@ -285,10 +285,10 @@ TEST_F(Introduce, B8_4_J17_UnknownDomainsAreStaleForEver) {
   EXPECT_EQ(read(one, "/a"), "v");
 }
 
-TEST_F(Introduce, C13_PermissionsSetWhenADomidWasReusedUnnoticedAreTheNewLifes) {
-  hypervisor.make(5, 1);  // not introduced: a mapped ring would prevent the reuse
+TEST_F(Introduce, C13_PermissionsSetAfterUndetectedDomidReuseBindToNewInstance) {
+  hypervisor.make(5, 1);  // not introduced: a mapped ring would prevent domid reuse
   EXPECT_EQ(put("/old", {"n5"}), "OK");
-  hypervisor.make(5, 2);  // nobody told us yet
+  hypervisor.make(5, 2);  // the daemon has not scanned yet
   EXPECT_EQ(put("/new", {"n0", "r5"}), "OK");
   EXPECT_EQ(read(*dom0, "/old"), "ENOENT");
   EXPECT_EQ(is_introduced(5), "F");
@@ -296,15 +296,16 @@ TEST_F(Introduce, C13_PermissionsSetWhenADomidWasReusedUnnoticedAreTheNewLifes) 
   EXPECT_EQ(read(*rings.rings.at(5).connection, "/new"), "v");
 }
 
-TEST_F(Introduce, HypervisorThatFailsIsNoDomain) {
+TEST_F(Introduce, HypervisorErrorIsTreatedAsMissingDomain) {
   hypervisor.make(5, 1);
   hypervisor.fails = EIO;
   EXPECT_EQ(put("/b", {"n5"}), "ENOENT");
   EXPECT_EQ(introduce(5), "EINVAL");
 }
 
-// Bug: one line for each entry of each request, as fast as a guest can ask.
-TEST_F(Introduce, Bug_PermissionsDoNotFloodTheLogWhenXenDoesNotAnswer) {
+// Regression test: a warning was logged for every permission entry of every request, at a rate that
+// the guest controlled.
+TEST_F(Introduce, Bug_SetPermsDoesNotFloodLogOnHypervisorErrors) {
   auto& one = guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   hypervisor.fails = EBUSY;

@@ -1,5 +1,5 @@
-// A start whose state has nodes of domains and no domains: who runs is known by what the toolstack
-// wrote of it.
+// Tests for starting with a tree that has nodes owned by domains, but no domain records. The daemon
+// identifies the running domains from the nodes that the toolstack wrote, and adopts them.
 #include "tests/daemon/domains/life_fixture.hh"
 
 namespace vxs::test {
@@ -11,7 +11,8 @@ using testing::IsEmpty;
 
 class KnownAgain : public LifeTest {
  protected:
-  // A guest with the nodes that libxl writes, its port 3, and one of its own.
+  // Creates a guest with the nodes that libxl writes (store port 3) and one node that the guest
+  // owns.
   void make_guest(DomId domid, std::uint8_t life) {
     (void)guest(domid, life);
     const std::string number = std::to_string(domid);
@@ -22,7 +23,7 @@ class KnownAgain : public LifeTest {
     EXPECT_EQ(write(*dom0, home + "/store/port", "3"), "OK");
     EXPECT_EQ(put(home + "/device", {"n" + number}), "OK");
   }
-  // Another daemon begins with this tree, and with nothing else.
+  // Restarts the daemon with the current tree but no other state.
   void forget() {
     const store::Tree tree = run->head.tree();
     run = std::make_unique<CoreRun>(journal, &hypervisor, rings, perms, stats, tree,
@@ -37,13 +38,13 @@ class KnownAgain : public LifeTest {
   }
 };
 
-TEST_F(KnownAgain, WhoRunsKeepsWhatItOwnsAndIsServed) {
+TEST_F(KnownAgain, RunningDomainKeepsItsNodesAndIsServed) {
   make_guest(5, 1);
   make_guest(6, 2);
   make_guest(7, 3);
   make_guest(8, 4);
   const auto life = rings.rings.at(5).connection->caller().incarnation;
-  hypervisor.make(6, 9);  // another one has the number
+  hypervisor.make(6, 9);  // domid 6 is reused by another domain
   hypervisor.exist.erase(7);
   hypervisor.exist[8].dying = true;
   forget();
@@ -52,7 +53,8 @@ TEST_F(KnownAgain, WhoRunsKeepsWhatItOwnsAndIsServed) {
   auto& five = *rings.rings.at(5).connection;
   EXPECT_EQ(five.caller().incarnation, life);
   EXPECT_EQ(write(five, "device", "w"), "OK");
-  EXPECT_EQ(read(five, "vm"), "/vm/01000000-0000-0000-0000-000000000000") << "it may read its home";
+  EXPECT_EQ(read(five, "vm"), "/vm/01000000-0000-0000-0000-000000000000")
+      << "the guest can read its domain path";
   for (const DomId gone : {DomId{6}, DomId{7}, DomId{8}}) {
     EXPECT_EQ(device(gone), "ENOENT") << gone;
     EXPECT_EQ(is_introduced(gone), "F") << gone;
@@ -66,7 +68,7 @@ TEST_F(KnownAgain, WhoRunsKeepsWhatItOwnsAndIsServed) {
   EXPECT_EQ(device(5), "ENOENT");
 }
 
-TEST_F(KnownAgain, APortThatIsNotThereIsNobodysDeath) {
+TEST_F(KnownAgain, InvalidPortDoesNotRemoveDomain) {
   make_guest(5, 1);
   rings.broken.insert(5);
   forget();
@@ -80,7 +82,7 @@ TEST_F(KnownAgain, APortThatIsNotThereIsNobodysDeath) {
   EXPECT_EQ(write(*rings.rings.at(5).connection, "device", "w"), "OK");
 }
 
-TEST_F(KnownAgain, WhoHasNoPortYetIsServedOnceItIsIntroduced) {
+TEST_F(KnownAgain, DomainWithoutPortIsServedOnceIntroduced) {
   make_guest(5, 1);
   EXPECT_EQ(call(*dom0, wire::kRm, {"/local/domain/5/store"}), "OK");
   forget();
@@ -92,7 +94,7 @@ TEST_F(KnownAgain, WhoHasNoPortYetIsServedOnceItIsIntroduced) {
   EXPECT_EQ(write(*rings.rings.at(5).connection, "device", "w"), "OK");
 }
 
-TEST_F(KnownAgain, AReleasedDomainStaysReleased) {
+TEST_F(KnownAgain, ReleasedDomainStaysReleased) {
   make_guest(5, 1);
   EXPECT_EQ(release(5), "OK");
   forget();

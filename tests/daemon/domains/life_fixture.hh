@@ -1,4 +1,4 @@
-// A Server with a hypervisor and rings made of values.
+// Fixture that runs a Server in-process on a fake hypervisor and fake rings.
 #pragma once
 
 #include <fmt/format.h>
@@ -16,7 +16,8 @@
 
 namespace vxs::test {
 
-// One run of the daemon's core. Everything beside it (Xen, the rings, the journal) outlives it.
+// The state of one daemon process. The hypervisor, rings and journal outlive it, so a test can
+// simulate a restart by replacing this object.
 class CoreRun {
  public:
   CoreRun(store::Journal& journal, FakeHypervisor* hypervisor, FakeRings& rings,
@@ -87,7 +88,8 @@ class LifeTest : public testing::Test {
                                      .len = static_cast<std::uint32_t>(payload.size())},
                     payload);
   }
-  // Replies and events ("event PATH TOKEN") that may leave.
+  // Removes all released replies and watch events ("event PATH TOKEN") from the outbox and returns
+  // them.
   static std::vector<std::string> take(daemon::Connection& connection) {
     std::vector<std::string> texts;
     while (true) {
@@ -102,12 +104,13 @@ class LifeTest : public testing::Test {
     }
     return texts;
   }
-  // The answer; events stay for heard().
+  // Submits a request and returns its reply, or "no reply" if the reply is held. Watch events are
+  // saved for take_events().
   std::string call(daemon::Connection& connection, std::uint32_t type, std::string_view payload,
                    std::uint32_t tx_id = 0) {
     keep_events(connection);
     begin(connection, type, payload, tx_id);
-    std::string answer = "nothing may leave";
+    std::string answer = "no reply";
     for (const auto& text : take(connection)) {
       if (text.starts_with("event ")) {
         events_[connection.id()].push_back(text.substr(6));
@@ -121,7 +124,7 @@ class LifeTest : public testing::Test {
                    std::initializer_list<std::string_view> strings, std::uint32_t tx_id = 0) {
     return call(connection, type, std::string_view(zstrings(strings)), tx_id);
   }
-  // Events since the last call, "PATH TOKEN".
+  // Returns the watch events received since the previous call, each as "PATH TOKEN".
   std::vector<std::string> heard(daemon::Connection& connection) {
     keep_events(connection);
     return std::exchange(events_[connection.id()], {});
@@ -160,7 +163,7 @@ class LifeTest : public testing::Test {
     (void)heard(who);
     return answer;
   }
-  // A guest that runs and is introduced: its ring's connection.
+  // Creates and introduces a guest, and returns its ring connection.
   daemon::Connection& guest(DomId domid, std::uint8_t life = 1) {
     hypervisor.make(domid, life);
     EXPECT_EQ(introduce(domid), "OK");
@@ -170,11 +173,12 @@ class LifeTest : public testing::Test {
     server().lifecycle().scan(hypervisor.list());
     while (server().has_more_work()) (void)server().end_of_pass();
   }
+  // Destroys the domain in the hypervisor and lets the server clean up after it.
   void kill(DomId domid) {
     hypervisor.exist.erase(domid);
     scan();
   }
-  // The index is what a whole walk finds.
+  // Checks the node index against a walk of the whole tree.
   void expect_index_matches() {
     for (DomId domid = 1; domid < 32; ++domid) {
       if (run->domains.permanent(domid)) continue;

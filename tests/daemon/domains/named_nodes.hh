@@ -1,4 +1,5 @@
-// Which nodes name a domain: what the index knows, and what a walk over the whole tree finds.
+// Two ways to find the nodes whose permissions refer to a domain: through the NodeIndex, and by
+// walking the whole tree. Tests compare the results.
 #pragma once
 
 #include <algorithm>

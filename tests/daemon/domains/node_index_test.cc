@@ -1,4 +1,4 @@
-// The index is built a little at a time after a restart, while the tree changes.
+// Tests for NodeIndex, which is built incrementally after a restart while the tree keeps changing.
 #include "daemon/server/node_index.hh"
 
 #include <gtest/gtest.h>
@@ -30,7 +30,7 @@ class Index : public testing::Test {
     ASSERT_TRUE(tree_.apply(change, ++seq_)) << path;
     index_.apply(std::span(&change, 1));
   }
-  // Something that fits the tree as it is.
+  // Applies a random change that is valid for the current tree.
   void change_anything() {
     std::vector<std::string> paths;
     tree_.walk([&](std::string_view path, const store::Node&) {
@@ -68,7 +68,7 @@ class Index : public testing::Test {
   Seq seq_ = 0;
 };
 
-TEST_F(Index, BuiltWhileTheTreeChangesItIsWhatAWalkFinds) {
+TEST_F(Index, MatchesTreeWhenBuiltDuringChanges) {
   for (int round = 0; round < 200; ++round) {
     for (int i = 0; i < 40; ++i) change_anything();
     index_.begin(tree_);
@@ -84,7 +84,7 @@ TEST_F(Index, BuiltWhileTheTreeChangesItIsWhatAWalkFinds) {
   }
 }
 
-TEST_F(Index, WhatIsLeftCanBeDoneAtOnce) {
+TEST_F(Index, FinishCompletesPartialBuild) {
   for (int i = 0; i < 300; ++i) change_anything();
   index_.begin(tree_);
   (void)index_.build(tree_, 2);
@@ -92,7 +92,7 @@ TEST_F(Index, WhatIsLeftCanBeDoneAtOnce) {
   expect_whole();
 }
 
-TEST_F(Index, ANewBeginningForgetsAHalfBuiltOne) {
+TEST_F(Index, RestartingBuildDiscardsPartialIndex) {
   for (int i = 0; i < 300; ++i) change_anything();
   index_.begin(tree_);
   (void)index_.build(tree_, 20);

@@ -1,5 +1,5 @@
-// Which request a record says it carried out: after a restart that one is answered again, any other
-// is handled again.
+// Tests which request each journal record marks as executed. After a restart, a marked request only
+// has its reply sent again. Any other request is executed again.
 #include "tests/daemon/domains/life_fixture.hh"
 
 namespace vxs::test {
@@ -10,7 +10,7 @@ using testing::ElementsAre;
 
 class Ordinals : public LifeTest {
  protected:
-  /// What the records since the last call carried out.
+  /// Returns the request ids in the records appended since the previous call.
   std::vector<RequestId> carried_out() {
     std::vector<RequestId> news(journal.requests.begin() + static_cast<std::ptrdiff_t>(seen_),
                                 journal.requests.end());
@@ -26,7 +26,7 @@ class Ordinals : public LifeTest {
   std::size_t seen_ = journal.requests.size();
 };
 
-TEST_F(Ordinals, CountEveryRequestOfAConnectionAndStandInItsRecords) {
+TEST_F(Ordinals, CountAllRequestsPerConnection) {
   auto& other = socket();
   EXPECT_EQ(write(*dom0, "/a", "1"), "OK");
   EXPECT_EQ(carried_out(), (std::vector{RequestId{dom0->id(), 1}}));
@@ -37,7 +37,7 @@ TEST_F(Ordinals, CountEveryRequestOfAConnectionAndStandInItsRecords) {
   EXPECT_THAT(carried_out(), ElementsAre(RequestId{dom0->id(), 3}, RequestId{other.id(), 2}));
 }
 
-TEST_F(Ordinals, ATransactionsEndIsTheRequestOfItsRecordConflictOrNot) {
+TEST_F(Ordinals, CommitAndConflictRecordsReferToTransactionEnd) {
   EXPECT_EQ(write(*dom0, "/a", "1"), "OK");
   (void)carried_out();
   for (const bool conflict : {false, true}) {
@@ -55,38 +55,38 @@ TEST_F(Ordinals, ATransactionsEndIsTheRequestOfItsRecordConflictOrNot) {
   }
 }
 
-TEST_F(Ordinals, OnlyTheLastRecordOfARequestSaysThatItWasCarriedOut) {
+TEST_F(Ordinals, OnlyLastRecordMarksRequestAsExecuted) {
   hypervisor.make(5, 1);
   EXPECT_EQ(write(*dom0, "/a", "1"), "OK");
   (void)carried_out();
-  // The domain becomes known, and only then the list is set.
+  // The first record adds the domain, and the second sets the permissions.
   EXPECT_EQ(set_perms(*dom0, "/a", {"n5"}), "OK");
   EXPECT_THAT(carried_out(), ElementsAre(kNone, last_of(*dom0)));
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"nodes", "55"}), "OK");
   EXPECT_THAT(carried_out(), ElementsAre(last_of(*dom0)));
-  // Known, what was set for all, introduced.
+  // Three records: add the domain, copy the global quota override, introduce the domain.
   hypervisor.make(6, 1);
   EXPECT_EQ(introduce(6), "OK");
   EXPECT_THAT(carried_out(), ElementsAre(kNone, kNone, last_of(*dom0)));
-  // Bound anew, then the session begun anew.
+  // Two records: rebind the port, then reset the session.
   EXPECT_EQ(introduce(6), "OK");
   EXPECT_THAT(carried_out(), ElementsAre(kNone, last_of(*dom0)));
   EXPECT_EQ(introduce(5), "OK");
   (void)carried_out();
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"6", "5"}), "OK");
   EXPECT_THAT(carried_out(), ElementsAre(last_of(*dom0)));
-  // Its node, its stub domain's target, its end.
+  // Three records: remove the domain's node, clear its stub domain's target, remove the domain.
   EXPECT_EQ(release(5), "OK");
   EXPECT_THAT(carried_out(), ElementsAre(kNone, kNone, last_of(*dom0)));
 }
 
-TEST_F(Ordinals, AQuestionThatMakesADomainKnownIsAskedAgain) {
+TEST_F(Ordinals, QueryThatAddsDomainIsNotMarkedAsExecuted) {
   hypervisor.make(5, 1);
   EXPECT_EQ(call(*dom0, wire::kGetFeature, {"5"}), "15");
   EXPECT_THAT(carried_out(), ElementsAre(kNone));
 }
 
-TEST_F(Ordinals, WatchesOfRingsCarryTheirRequests) {
+TEST_F(Ordinals, RingWatchRecordsReferToTheirRequests) {
   auto& one = guest(5);
   (void)carried_out();
   EXPECT_EQ(watch(one, "/", "t"), "OK");
@@ -97,7 +97,7 @@ TEST_F(Ordinals, WatchesOfRingsCarryTheirRequests) {
   EXPECT_THAT(carried_out(), ElementsAre(last_of(one)));
 }
 
-TEST_F(Ordinals, WhatNobodyAskedForCarriesNone) {
+TEST_F(Ordinals, DaemonInitiatedRecordsHaveNoRequest) {
   auto& one = guest(5);
   (void)carried_out();
   server().freeze(one);
@@ -106,7 +106,7 @@ TEST_F(Ordinals, WhatNobodyAskedForCarriesNone) {
   EXPECT_THAT(carried_out(), testing::Each(kNone));
 }
 
-TEST_F(Ordinals, AResetThatIsOwedIsAStepOfTheNextWatch) {
+TEST_F(Ordinals, DeferredResetIsRecordedBeforeNextWatch) {
   auto& one = guest(5);
   (void)carried_out();
   journal.append_errno = ENOSPC;

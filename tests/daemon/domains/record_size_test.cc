@@ -1,5 +1,5 @@
-// What a request costs on disk: a record takes at most twice the bytes of the requests it carries
-// out, and 200 more, whatever they ask for.
+// Tests the bound on journal write amplification: a record takes at most twice the size of the
+// requests that produced it, plus 200 bytes, for any kind of request.
 #include <map>
 #include <random>
 
@@ -8,7 +8,7 @@
 namespace vxs::test {
 namespace {
 
-/// Names of one letter, one below the other.
+/// Returns a relative path of `depth` one-letter components.
 std::string chain(std::size_t names, char first = 'a') {
   std::string path(1, first);
   for (std::size_t i = 1; i < names; ++i) path += "/a";
@@ -18,7 +18,7 @@ std::string chain(std::size_t names, char first = 'a') {
 class RecordSize : public LifeTest {
  protected:
   static constexpr DomId kGuest = 30'000;
-  static constexpr std::uint64_t kLife = std::uint64_t{1} << 34;  // as after years
+  static constexpr std::uint64_t kLife = std::uint64_t{1} << 34;  // realistic after years of uptime
 
   RecordSize() {
     run->clock.now_us = 1'800'000'000'000'000;
@@ -35,7 +35,7 @@ class RecordSize : public LifeTest {
     return *rings.rings.at(domid).connection;
   }
 
-  /// A request, whose records are held against what they carry out.
+  /// Executes a request and checks the size of each resulting record against the bound.
   std::string ask(daemon::Connection& who, std::uint32_t type, std::string_view payload,
                   std::uint32_t tx_id = 0) {
     const std::size_t before = journal.frames.size();
@@ -65,13 +65,13 @@ class RecordSize : public LifeTest {
   std::map<std::uint32_t, std::size_t> asked_;
 };
 
-TEST_F(RecordSize, Bug_APathOfManyNewNames) {
+TEST_F(RecordSize, Bug_DeepPathOfNewNodes) {
   EXPECT_EQ(ask(*guest_, wire::kMkdir, zstrings({chain(900)})), "OK");
   EXPECT_EQ(write_by(*dom0, "/" + chain(1500), "v"), "OK");
   EXPECT_EQ(read(*dom0, "/" + chain(1500)), "v");
 }
 
-TEST_F(RecordSize, Bug_ATransactionOfManyWrites) {
+TEST_F(RecordSize, Bug_TransactionWithManyWrites) {
   const std::uint32_t id = start(*dom0);
   for (char first = 'b'; first <= 'z'; ++first) {
     EXPECT_EQ(write_by(*dom0, chain(100, first), "v", id), "OK");
@@ -79,8 +79,8 @@ TEST_F(RecordSize, Bug_ATransactionOfManyWrites) {
   EXPECT_EQ(end(*dom0, id), "OK");
 }
 
-// `a` on the wire is /local/domain/30000/a in the record.
-TEST_F(RecordSize, ShortRequestsOfATransaction) {
+// The relative path `a` expands to /local/domain/30000/a in the record.
+TEST_F(RecordSize, TransactionWithShortRequests) {
   const std::uint32_t id = start(*guest_);
   for (char name = 'a'; name <= 'z'; ++name) {
     EXPECT_EQ(write_by(*guest_, std::string(1, name), "", id), "OK");
@@ -93,7 +93,7 @@ TEST_F(RecordSize, ShortRequestsOfATransaction) {
   EXPECT_EQ(end(*guest_, id), "OK");
 }
 
-TEST_F(RecordSize, AConflictNamesWhatWasAsked) {
+TEST_F(RecordSize, ConflictRecord) {
   EXPECT_EQ(write_by(*guest_, "x", "1"), "OK");
   const std::uint32_t id = start(*guest_);
   EXPECT_EQ(ask(*guest_, wire::kRead, zstrings({"x"}), id), "1");
@@ -102,7 +102,7 @@ TEST_F(RecordSize, AConflictNamesWhatWasAsked) {
   EXPECT_EQ(end(*guest_, id), "EAGAIN");
 }
 
-TEST_F(RecordSize, ListsOfPermissions) {
+TEST_F(RecordSize, PermissionLists) {
   for (DomId domid = 1; domid < 10; ++domid) (void)live(domid);
   std::string list = zstrings({"/local", "n0"});
   while (list.size() < 4000) list += zstrings({"r" + std::to_string(1 + list.size() % 9)});
@@ -112,8 +112,8 @@ TEST_F(RecordSize, ListsOfPermissions) {
   EXPECT_EQ(ask(*guest_, wire::kMkdir, zstrings({"p/q"})), "OK");
 }
 
-// What new nodes inherit is in no request.
-TEST_F(RecordSize, Bug_ManyNodesThatInheritLongLists) {
+// Inherited permission lists do not appear in any request, so they must not inflate the record.
+TEST_F(RecordSize, Bug_ManyNodesInheritingLongPermissionLists) {
   constexpr std::size_t kLists = 40;
   for (std::size_t i = 0; i < kLists; ++i) {
     std::string list = zstrings({"/" + std::to_string(i), "n0"});
@@ -131,7 +131,7 @@ TEST_F(RecordSize, Bug_ManyNodesThatInheritLongLists) {
   EXPECT_EQ(end(*dom0, id), "OK");
 }
 
-TEST_F(RecordSize, Bug_ManyNodesThatInheritAListEach) {
+TEST_F(RecordSize, Bug_ManyNodesInheritingDistinctPermissionLists) {
   constexpr DomId kOthers = 40;
   for (DomId domid = 1; domid <= kOthers; ++domid) (void)live(20'000 + domid);
   const auto directory = [](int i) {
@@ -153,7 +153,7 @@ TEST_F(RecordSize, Bug_ManyNodesThatInheritAListEach) {
   EXPECT_EQ(end(*guest_, id), "OK");
 }
 
-TEST_F(RecordSize, RequestsBesideTheTree) {
+TEST_F(RecordSize, RequestsThatDoNotModifyTree) {
   EXPECT_EQ(ask(*guest_, wire::kWatch, zstrings({"a", "t"})), "OK");
   EXPECT_EQ(ask(*guest_, wire::kWatch, zstrings({chain(900), std::string(1000, 't')})), "OK");
   EXPECT_EQ(ask(*guest_, wire::kUnwatch, zstrings({"a", "t"})), "OK");
@@ -165,8 +165,8 @@ TEST_F(RecordSize, RequestsBesideTheTree) {
   EXPECT_EQ(ask(*dom0, wire::kRelease, zstrings({"7"})), "OK");
 }
 
-// No request, but a guest's doing all the same: it restarts as often as it likes.
-TEST_F(RecordSize, Bug_TheEndOfADomainThatManyNodesBelowEachOtherName) {
+// These records have no request, but a guest can cause them at will by rebooting.
+TEST_F(RecordSize, Bug_CleanupOfDomainReferencedByDeepPath) {
   (void)live(6);
   const std::string home = "/local/domain/" + std::to_string(kGuest);
   EXPECT_EQ(set_perms(*guest_, home, {"n30000", "r6"}), "OK");
@@ -181,8 +181,9 @@ TEST_F(RecordSize, Bug_TheEndOfADomainThatManyNodesBelowEachOtherName) {
   }
 }
 
-// It would never fit the smallest journal, and each attempt would stop all writes.
-TEST_F(RecordSize, Bug_TheEndOfADomainWithManyLongNamesIsSeveralRecords) {
+// A single record would not fit into the smallest journal, and every attempt to append it would
+// block all writes.
+TEST_F(RecordSize, Bug_CleanupOfManyLongPathsIsSplitIntoSeveralRecords) {
   (void)live(6);
   for (int i = 0; i < 1'200; ++i) {
     const std::string path = "/n/" + std::to_string(i) + std::string(1'900, 'n');
@@ -197,7 +198,7 @@ TEST_F(RecordSize, Bug_TheEndOfADomainWithManyLongNamesIsSeveralRecords) {
   }
 }
 
-TEST_F(RecordSize, WhateverIsAsked) {
+TEST_F(RecordSize, RandomRequests) {
   std::mt19937_64 random(13);
   const auto path = [&] {
     std::string text = random() % 4 == 0 ? "/local/domain/30000/" : "";
@@ -223,7 +224,7 @@ TEST_F(RecordSize, WhateverIsAsked) {
   };
   std::size_t conflicts = 0;
   for (int round = 0; round < 300 && !HasFailure(); ++round) {
-    run->clock.now_us += 1'000'000;  // who makes others fail has to wait
+    run->clock.now_us += 1'000'000;  // let the conflict rate limit recover
     (void)server().tick();
     daemon::Connection& who = random() % 2 == 0 ? *guest_ : *dom0;
     const std::uint32_t id = start(who);

@@ -1,5 +1,6 @@
-// What a restarted daemon knows: replay of real records gives the state that was captured, and the
-// domains that are still what they were have rings, watches and rights again (A25).
+// Tests for domain state across a daemon restart. Replaying a real journal must reproduce the
+// previous state, and domains that are still running must get back their rings, watches and
+// permissions (A25).
 #include <cstdlib>
 #include <filesystem>
 #include <random>
@@ -15,7 +16,7 @@ namespace {
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-// The daemon's core over a journal on disk, which outlives it as Xen does.
+// Runs the server on a real journal. The journal files and the hypervisor survive a restart.
 class Restart : public LifeTest {
  protected:
   Restart() {
@@ -32,7 +33,7 @@ class Restart : public LifeTest {
     std::filesystem::remove_all(directory_, ignored);
   }
 
-  // kill -9 and start: nothing is left of the process but the journal. Meanwhile Xen goes on.
+  // Simulates `kill -9` followed by a start. Only the journal is left of the old process.
   void restart() {
     before_ = run->domains.state();
     run.reset();
@@ -73,7 +74,7 @@ class Restart : public LifeTest {
   std::vector<std::string> log_;
 };
 
-TEST_F(Restart, A25_RingsWatchesAndTargetsAreThereAgain) {
+TEST_F(Restart, A25_RestoresRingsWatchesAndTargets) {
   auto& one = guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(call(*dom0, wire::kSetTarget, {"6", "5"}), "OK");
@@ -105,7 +106,7 @@ TEST_F(Restart, A25_RingsWatchesAndTargetsAreThereAgain) {
   expect_index_matches();
 }
 
-TEST_F(Restart, AConfigurationThatIsReadAgainCountsForWhoHasNoValueOfItsOwn) {
+TEST_F(Restart, ReloadedQuotaAppliesToDomainsWithoutOverride) {
   using config::Quota;
   (void)guest(5);
   EXPECT_EQ(call(*dom0, wire::kSetQuota, {"nodes", "55"}), "OK");
@@ -114,15 +115,16 @@ TEST_F(Restart, AConfigurationThatIsReadAgainCountsForWhoHasNoValueOfItsOwn) {
   const auto quota = [this](const char* domid) {
     return call(*dom0, wire::kGetQuota, {domid, "nodes"});
   };
-  // What the next start finds in the file, and here what the tests always begin with.
+  // Simulate a reload. The second one restores the default, which restart() also uses as the
+  // configured value.
   ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 700));
   EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "700");
   EXPECT_EQ(quota("5"), "700");
-  EXPECT_EQ(quota("6"), "55") << "it was made with a value that was set";
+  EXPECT_EQ(quota("6"), "55") << "dom6 was created with the run-time value";
   ASSERT_TRUE(server().lifecycle().configure_quota(Quota::kNodes, 1000));
   for (int i = 0; i < 2; ++i) {
     EXPECT_EQ(call(*dom0, wire::kGetQuota, {"nodes"}), "1000");
-    EXPECT_EQ(call(*dom0, wire::kGetQuota, {"watches"}), "7") << "this one was not changed";
+    EXPECT_EQ(call(*dom0, wire::kGetQuota, {"watches"}), "7") << "not changed by the reload";
     EXPECT_EQ(quota("5"), "1000");
     EXPECT_EQ(quota("6"), "55");
     restart();
@@ -130,7 +132,7 @@ TEST_F(Restart, AConfigurationThatIsReadAgainCountsForWhoHasNoValueOfItsOwn) {
   }
 }
 
-TEST_F(Restart, TheKernelOfDom0HearsOfBlockDevicesAgain) {
+TEST_F(Restart, Dom0KernelKeepsBackendWatch) {
   auto& kernel = ring(0);
   EXPECT_EQ(watch(kernel, "/local/domain/0/backend", "k"), "OK");
   restart();
@@ -138,7 +140,7 @@ TEST_F(Restart, TheKernelOfDom0HearsOfBlockDevicesAgain) {
   EXPECT_THAT(heard(ring(0)), ElementsAre("/local/domain/0/backend/vbd/1/0/state k"));
 }
 
-TEST_F(Restart, F8_WhoDiedMeanwhileIsCleanedUpAndToldToThoseWhoAreLeft) {
+TEST_F(Restart, F8_CleansUpAndAnnouncesDomainDestroyedDuringRestart) {
   (void)guest(5);
   auto& other = guest(6, 2);
   EXPECT_EQ(watch(other, "@releaseDomain", "r"), "OK");
@@ -155,7 +157,7 @@ TEST_F(Restart, F8_WhoDiedMeanwhileIsCleanedUpAndToldToThoseWhoAreLeft) {
   EXPECT_FALSE(replayed_.domains.contains(5));
 }
 
-TEST_F(Restart, F8_J7_AnotherHandleOrAReplacedRingIsANewDomain) {
+TEST_F(Restart, F8_J7_ChangedHandleOrReplacedRingMeansNewDomain) {
   (void)guest(5);
   (void)guest(6, 2);
   EXPECT_EQ(put("/five", {"n5"}), "OK");
@@ -171,7 +173,8 @@ TEST_F(Restart, F8_J7_AnotherHandleOrAReplacedRingIsANewDomain) {
 
 class Waiting : public Restart {
  protected:
-  // A guest with a node and a watch, whose ring cannot be attached at the restart.
+  // Creates a guest with a node and a watch, then restarts the daemon so that attaching the guest's
+  // ring fails with ENOMEM.
   void restart_short_of_memory() {
     EXPECT_EQ(watch(guest(5), "/mine", "w"), "OK");
     EXPECT_EQ(put("/mine", {"n5"}), "OK");
@@ -184,14 +187,14 @@ class Waiting : public Restart {
   }
 };
 
-// Bug: whatever kept a ring from being attached at a restart (no memory, no descriptor) was taken
-// for the domain's death, and all nodes of a guest that runs were removed.
-TEST_F(Waiting, Bug_WantOfMemoryAtARestartIsNobodysDeath) {
+// Regression test: any failure to attach a ring at start-up (out of memory or descriptors) was
+// treated as the domain's destruction, and all nodes of a running guest were removed.
+TEST_F(Waiting, Bug_OutOfMemoryAtStartupDoesNotRemoveDomain) {
   restart_short_of_memory();
   EXPECT_EQ(is_introduced(5), "T");
   EXPECT_EQ(read(*dom0, "/mine"), "v");
   EXPECT_EQ(run->observer.errors.size(), 1U);
-  restart();  // and again, with its watch
+  restart();  // the watch must also survive a second restart
   EXPECT_TRUE(replayed_ == before_);
   EXPECT_TRUE(run->domains.state() == before_);
   second();
@@ -206,9 +209,9 @@ TEST_F(Waiting, Bug_WantOfMemoryAtARestartIsNobodysDeath) {
   EXPECT_TRUE(run->domains.state() == before_);
 }
 
-// Bug: its session was forgotten, and with it the watch by which the kernel of dom0 hears of new
-// devices.
-TEST_F(Waiting, Bug_TheRingOfDom0WaitsLikeThoseOfGuests) {
+// Regression test: dom0's session was discarded, including the watch that its kernel uses to detect
+// new devices.
+TEST_F(Waiting, Bug_Dom0KeepsSessionUntilRingIsAttached) {
   EXPECT_EQ(watch(ring(0), "/backend", "k"), "OK");
   const auto id = ring(0).id();
   rings.short_of.insert(0);
@@ -234,7 +237,7 @@ TEST_F(Waiting, Bug_TheRingOfDom0WaitsLikeThoseOfGuests) {
   EXPECT_TRUE(replayed_ == before_);
 }
 
-TEST_F(Waiting, TheRingOfDom0IsServedAsSoonAsThereIsOne) {
+TEST_F(Waiting, Dom0RingIsServedOnceAvailable) {
   run.reset();
   rings.rings.clear();
   std::filesystem::remove_all(directory_);
@@ -254,14 +257,14 @@ TEST_F(Waiting, TheRingOfDom0IsServedAsSoonAsThereIsOne) {
   EXPECT_THAT(heard(ring(0)), ElementsAre("/backend k"));
 }
 
-TEST_F(Waiting, F3_IsIntroducedAnew) {
+TEST_F(Waiting, F3_ReintroductionResetsSession) {
   restart_short_of_memory();
   EXPECT_EQ(introduce(5, 4), "EINVAL");
   rings.short_of.clear();
   EXPECT_EQ(introduce(5, 4), "OK");
   EXPECT_EQ(rings.rings.at(5).port, 4U);
   EXPECT_EQ(write(ring(5), "/mine", "x"), "OK");
-  EXPECT_THAT(heard(ring(5)), IsEmpty()) << "it begins anew";
+  EXPECT_THAT(heard(ring(5)), IsEmpty()) << "the session was reset";
   second();
   restart();
   EXPECT_TRUE(replayed_ == before_);
@@ -269,7 +272,7 @@ TEST_F(Waiting, F3_IsIntroducedAnew) {
   EXPECT_EQ(server().watches().size(), 0U);
 }
 
-TEST_F(Waiting, F8_DiesWhenItsRingIsReplacedOrItIsDestroyed) {
+TEST_F(Waiting, F8_RemovesDomainIfDestroyedOrRingIsReplaced) {
   restart_short_of_memory();
   rings.short_of = {};
   rings.replaced.insert(5);
@@ -285,7 +288,7 @@ TEST_F(Waiting, F8_DiesWhenItsRingIsReplacedOrItIsDestroyed) {
   EXPECT_FALSE(rings.rings.contains(5));
 }
 
-TEST_F(Restart, F8_WhereLivesHaveNumbersAPortProvesNothing) {
+TEST_F(Restart, F8_UniqueIdTakesPrecedenceOverPort) {
   hypervisor.make(5, 1, 77);
   EXPECT_EQ(introduce(5), "OK");
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
@@ -296,9 +299,9 @@ TEST_F(Restart, F8_WhereLivesHaveNumbersAPortProvesNothing) {
   EXPECT_EQ(read(*dom0, "/mine"), "v");
 }
 
-// Bug: a number on one side only was another life. A C daemon's stream has them, and no libxenctrl
-// tells us any.
-TEST_F(Restart, Bug_F8_ANumberThatOnlyOneSideHasIsNotCompared) {
+// Regression test: a unique id known to only one side was treated as a different domain. The state
+// stream of C xenstored contains unique ids, but libxenctrl does not report them.
+TEST_F(Restart, Bug_F8_IgnoresUniqueIdKnownToOnlyOneSide) {
   hypervisor.make(5, 1, 77);
   EXPECT_EQ(introduce(5), "OK");
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
@@ -312,11 +315,11 @@ TEST_F(Restart, Bug_F8_ANumberThatOnlyOneSideHasIsNotCompared) {
   }
   hypervisor.make(5, 1, 78);
   restart();
-  EXPECT_EQ(is_introduced(5), "F") << "the number is known still";
+  EXPECT_EQ(is_introduced(5), "F") << "the recorded unique id is still compared";
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
 }
 
-TEST_F(Restart, F8_TheRingDecidesIfXenReportsNoUniqueId) {
+TEST_F(Restart, F8_FallsBackOnRingIfXenReportsNoUniqueId) {
   hypervisor.make(5, 1, 77);
   hypervisor.make(6, 2, 78);
   for (const DomId domid : {DomId{5}, DomId{6}}) EXPECT_EQ(introduce(domid), "OK");
@@ -338,7 +341,7 @@ TEST_F(Restart, F8_TheRingDecidesIfXenReportsNoUniqueId) {
   EXPECT_EQ(read(*dom0, "/six"), "ENOENT");
 }
 
-TEST_F(Restart, F8_ANumberThatXenTellsForTheFirstTimeIsTheProofFromThenOn) {
+TEST_F(Restart, F8_RecordsUniqueIdWhenFirstReported) {
   (void)guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   hypervisor.make(5, 1, 77);
@@ -353,9 +356,9 @@ TEST_F(Restart, F8_ANumberThatXenTellsForTheFirstTimeIsTheProofFromThenOn) {
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
 }
 
-// Bug: a re-introduction whose port could not be bound was tolerated, and at the next start that
-// port was the proof of the guest's death.
-TEST_F(Restart, Bug_APortThatWasNeverBoundDoesNotProveADeath) {
+// Regression test: a reintroduction with a port that could not be bound was accepted, and the next
+// start treated that port as proof that the guest had been destroyed.
+TEST_F(Restart, Bug_NeverBoundPortDoesNotRemoveDomain) {
   (void)guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   rings.unbindable.insert(9);
@@ -368,7 +371,7 @@ TEST_F(Restart, Bug_APortThatWasNeverBoundDoesNotProveADeath) {
   EXPECT_EQ(read(ring(5), "/mine"), "v");
 }
 
-TEST_F(Restart, A17_AFrozenRingStaysFrozenUntilItIsIntroducedAgain) {
+TEST_F(Restart, A17_DisabledRingStaysDisabledUntilReintroduced) {
   server().freeze(guest(5));
   restart();
   EXPECT_TRUE(replayed_ == before_);
@@ -379,7 +382,7 @@ TEST_F(Restart, A17_AFrozenRingStaysFrozenUntilItIsIntroducedAgain) {
   EXPECT_TRUE(ring(5).ready());
 }
 
-TEST_F(Restart, F1_DomainsThatWereOnlyPreparedKeepTheirRights) {
+TEST_F(Restart, F1_NotYetIntroducedDomainKeepsPermissionsAndFeatures) {
   hypervisor.make(5, 1);
   EXPECT_EQ(put("/a", {"n0", "r5"}), "OK");
   EXPECT_EQ(call(*dom0, wire::kSetFeature, {"5", "2"}), "OK");
@@ -390,7 +393,7 @@ TEST_F(Restart, F1_DomainsThatWereOnlyPreparedKeepTheirRights) {
   EXPECT_EQ(call(ring(5), wire::kGetFeature, ""), "2");
 }
 
-TEST_F(Restart, F13_AShutdownThatWasToldIsNotToldAgain) {
+TEST_F(Restart, F13_DoesNotAnnounceShutdownTwice) {
   (void)guest(5);
   hypervisor.exist[5].shutdown = true;
   scan();
@@ -400,7 +403,7 @@ TEST_F(Restart, F13_AShutdownThatWasToldIsNotToldAgain) {
   EXPECT_THAT(heard(*dom0), IsEmpty());
 }
 
-TEST_F(Restart, NodesOfDomainsNobodyRemembersGo) {
+TEST_F(Restart, RemovesNodesOfUnknownDomains) {
   (void)guest(5);
   EXPECT_EQ(put("/mine", {"n5"}), "OK");
   EXPECT_EQ(put("/list", {"n0", "r5"}), "OK");
@@ -414,9 +417,9 @@ TEST_F(Restart, NodesOfDomainsNobodyRemembersGo) {
   EXPECT_EQ(read(*dom0, "/mine"), "ENOENT");
 }
 
-// Random lives: after any of them a replay gives what was captured, and the index what a walk
-// finds.
-TEST_F(Restart, RandomLivesReplayToTheSameState) {
+// Applies random lifecycle operations. Replay must always reproduce the previous state, and the
+// node index must match the tree.
+TEST_F(Restart, RandomLifecyclesReplayToSameState) {
   for (unsigned seed = 1; seed <= 6; ++seed) {
     std::mt19937 random(seed);
     const auto any = [&](unsigned n) { return static_cast<unsigned>(random() % n); };
@@ -433,7 +436,7 @@ TEST_F(Restart, RandomLivesReplayToTheSameState) {
                                     : nullptr;
       switch (any(16)) {
         case 0:
-          hypervisor.make(domid, ++life);  // a new life, noticed or not
+          hypervisor.make(domid, ++life);  // a new instance, not yet seen by the daemon
           break;
         case 1:
           hypervisor.exist.erase(domid);

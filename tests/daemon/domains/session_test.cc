@@ -1,4 +1,5 @@
-// What the transport of rings asks of the dispatcher: freezing a ring, and beginning anew on it.
+// Tests for the Server operations that the ring transport uses: disabling a ring and resetting its
+// session.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/core/core_fixture.hh"
@@ -33,7 +34,7 @@ class Session : public CoreTest {
   daemon::Connection& guest = ring(5);
 };
 
-TEST_F(Session, SocketsAndRingsHaveListsOfTheirOwn) {
+TEST_F(Session, SocketsAndRingsHaveSeparateDirtyLists) {
   (void)call(dom0, wire::kGetDomainPath, zstrings({"5"}));
   (void)call(guest, wire::kGetDomainPath, zstrings({"5"}));
   std::vector<daemon::Connection*> sockets;
@@ -43,7 +44,7 @@ TEST_F(Session, SocketsAndRingsHaveListsOfTheirOwn) {
   EXPECT_THAT(dirty_rings(), IsEmpty());
 }
 
-TEST_F(Session, A17_FreezeDropsWatchesTransactionsAndOutput) {
+TEST_F(Session, A17_DisablingRingDropsWatchesTransactionsAndOutput) {
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"/a", "t"})), "OK");
   (void)start(guest);
   (void)start(guest);
@@ -60,14 +61,14 @@ TEST_F(Session, A17_FreezeDropsWatchesTransactionsAndOutput) {
   EXPECT_FALSE(guest.is_closing());
 }
 
-TEST_F(Session, A18_ResetThawsAFrozenRing) {
+TEST_F(Session, A18_ResetReenablesDisabledRing) {
   server.freeze(guest);
   server.reset_ring(guest);
   EXPECT_TRUE(guest.ready());
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"@releaseDomain", "t"})), "OK");
 }
 
-TEST_F(Session, F3_ResetDropsWhatTheSessionHad) {
+TEST_F(Session, F3_ResetDropsSessionState) {
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"/a", "t"})), "OK");
   const auto id = start(guest);
   server.reset_ring(guest);
@@ -76,7 +77,7 @@ TEST_F(Session, F3_ResetDropsWhatTheSessionHad) {
   EXPECT_EQ(call(guest, wire::kWatch, zstrings({"/a", "t"})), "OK");
 }
 
-TEST_F(Session, A14_RingThatReadsNothingHasABoundedQueueAndStaysConnected) {
+TEST_F(Session, A14_StalledRingHasBoundedQueueAndStaysConnected) {
   daemon::Connection& fast = ring(6);
   EXPECT_EQ(call(dom0, wire::kWatch, zstrings({"/", "t"})), "OK");
   EXPECT_EQ(call(dom0, wire::kSetPerms, zstrings({"/", "b0"})), "OK");
@@ -97,8 +98,8 @@ class LaterSession : public Session {
   LaterSession() : Session(FakeJournal::Mode::kLater) {}
 };
 
-// J22: nothing of a request that waited is left behind.
-TEST_F(LaterSession, A17_FreezeWhileAReplyWaitsForTheJournal) {
+// J22: a request whose reply was held leaves no state behind.
+TEST_F(LaterSession, A17_DisablingRingDropsHeldReply) {
   begin(dom0, wire::kWrite, zstrings({"/a"}) + "1");
   begin(guest, wire::kRead, zstrings({"@x"}));
   begin(guest, wire::kGetPerms, zstrings({"/"}));

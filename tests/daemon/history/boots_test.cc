@@ -1,4 +1,5 @@
-// Boots that began empty, in the journal that they left to history.
+// Tests how the history thread processes a journal that spans several host boots, each of which
+// started with an empty tree.
 #include <atomic>
 #include <chrono>
 #include <fstream>
@@ -19,7 +20,8 @@ class BootsTest : public ::testing::Test {
     options_.keep_after_reboot = false;
   }
 
-  // Its daemon begins empty and makes one node; `dies_at_once`: before it could say anything.
+  // Simulates a boot in which the daemon starts with an empty tree and creates `node`. With
+  // `crash_immediately`, the daemon crashes before it writes any record.
   void boot(const std::string& id, const std::string& node, bool dies_at_once = false) {
     options_.boot_id = id;
     journal_.reset();
@@ -42,7 +44,7 @@ class BootsTest : public ::testing::Test {
     ASSERT_TRUE(journal_->flush());
   }
 
-  // As a history leaves it that was killed while names of a guest waited.
+  // Leaves the marker of a history writer that was killed with an aggregate commit still pending.
   void lose_summary() {
     std::ofstream(repository_ + "/vxenstored/over-quota") << "aggregate-pending\n";
     lost_summary_ = true;
@@ -52,7 +54,8 @@ class BootsTest : public ::testing::Test {
     return text.find("aggregate-pending") != std::string::npos;
   }
 
-  // `orderly`: it is told to stop as soon as it has begun.
+  // Runs a history thread until it has caught up. With `stop_immediately`, a clean shutdown is
+  // requested right after the thread starts.
   void let_history_follow(bool orderly = false) {
     daemon::HistoryThread thread(
         *env_,
@@ -61,7 +64,7 @@ class BootsTest : public ::testing::Test {
         {.post = [](const auto& task) { task(); },
          .pin =
              [this] {
-               EXPECT_TRUE(lost_summary_) << "the journal has everything";
+               EXPECT_TRUE(lost_summary_) << "the journal is complete, so no snapshot is needed";
                ++pinned_;
                return daemon::HistorySnapshot{.tree = &*tree_, .seq = journal_->last_seq()};
              },
@@ -89,9 +92,10 @@ class BootsTest : public ::testing::Test {
   std::atomic<int> pinned_ = 0;
 };
 
-// Only the daemon that found the state of another boot knew where it ended. If it died before
-// history came there, the next records did not fit the tree, for ever.
-TEST_F(BootsTest, Bug_HistoryFindsEachOfThemAlsoWhereNoneOfTheirDaemonsLivedToSeeIt) {
+// Regression test: only the first daemon after a reboot knew where the previous boot's state ended.
+// If it crashed before the history reached that point, the following records could never be applied
+// to the history's tree.
+TEST_F(BootsTest, Bug_RecordsEveryRebootEvenIfItsDaemonCrashed) {
   boot("one", "/a");
   let_history_follow();
   boot("two", "/a");
@@ -111,8 +115,8 @@ TEST_F(BootsTest, Bug_HistoryFindsEachOfThemAlsoWhereNoneOfTheirDaemonsLivedToSe
   EXPECT_EQ(complaints(repository_), "");
 }
 
-// The numbers are the history's, and the first segment is all that says so.
-TEST_F(BootsTest, ABeginningWithoutAnyRecordIsKeptUntilHistoryHasIt) {
+// The sequence numbers continue from the history, and only the first journal segment records this.
+TEST_F(BootsTest, KeepsEmptyFirstSegmentUntilHistoryHasRecordedReset) {
   options_.begin_above = 1000;
   boot("one", "", true);
   options_.begin_above = 0;
@@ -125,8 +129,8 @@ TEST_F(BootsTest, ABeginningWithoutAnyRecordIsKeptUntilHistoryHasIt) {
             "reset: empty tree at #1001: earlier history is unavailable\ndom0: create /a v\n");
 }
 
-// No record comes that would publish it.
-TEST_F(BootsTest, ALostSummaryIsMadeUpForWithoutANewRecord) {
+// The recovery commit must be published even though no further record arrives.
+TEST_F(BootsTest, RecoversLostAggregateWithoutNewRecord) {
   boot("one", "/a");
   let_history_follow();
   for (const bool orderly : {false, true}) {
@@ -144,8 +148,8 @@ TEST_F(BootsTest, ALostSummaryIsMadeUpForWithoutANewRecord) {
   }
 }
 
-// The tree that was pinned to make up for it is of no use after the reboot.
-TEST_F(BootsTest, ARebootWithALostSummaryLeavesNoTreePinned) {
+// A snapshot that was pinned to recover the aggregate commit is obsolete after the reboot.
+TEST_F(BootsTest, RebootWithLostAggregateLeavesNoTreePinned) {
   boot("one", "/a");
   let_history_follow();
   lose_summary();

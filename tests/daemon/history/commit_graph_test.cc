@@ -1,4 +1,4 @@
-// The unit that has stock git index the history, run on one.
+// Tests the command in vxenstored-commit-graph.service, which indexes the history with stock git.
 #include <cstdlib>
 #include <string>
 
@@ -16,7 +16,7 @@ class CommitGraphUnit : public HistoryFixture {
     }
     flush();
   }
-  /// Its command, on this repository.
+  /// Runs the unit's ExecStart command on the test repository and returns its exit status.
   int run() {
     const std::string unit = support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) +
                                                "/systemd/vxenstored-commit-graph.service");
@@ -29,7 +29,7 @@ class CommitGraphUnit : public HistoryFixture {
   }
 };
 
-TEST_F(CommitGraphUnit, LetsLogOfAPathPassByOtherCommits) {
+TEST_F(CommitGraphUnit, LetsGitLogSkipCommitsThatDoNotTouchPath) {
   ASSERT_EQ(run(), 0);
   EXPECT_EQ(git(repository, "commit-graph verify").status, 0);
   const std::string trace = scratch.path() + "/trace";

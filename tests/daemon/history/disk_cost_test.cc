@@ -1,4 +1,5 @@
-// What history costs the disk of a quiet host: 5 changes a second, and nobody looks.
+// Measures the disk writes that the history causes on a quiet host, with 5 changes per second and
+// no readers.
 #include <gtest/gtest.h>
 
 #include <chrono>
@@ -25,14 +26,14 @@ using support::zstrings;
 constexpr std::uint64_t kMostBytes = 10'000;
 constexpr int kChangesOfTenSeconds = 50;
 
-// What 50 VMs have: 24 keys of their devices each.
+// The nodes of 50 VMs, each with 24 device keys.
 class Nodes {
  public:
   explicit Nodes(const std::string& socket) : client_(socket) {
     for (int i = 0; i < kCount; ++i) send("0");
     take_replies();
   }
-  // One after the other, far from each other.
+  // Writes `count` nodes. Consecutive writes go to different VMs.
   void change(int count) {
     for (int i = 0; i < count; ++i) send(std::to_string(++values_ % 1000));
     take_replies();
@@ -58,7 +59,7 @@ class Nodes {
   }
   void take_replies() {
     for (; waiting_ > 0; --waiting_) {
-      if (client_.reply().is_error()) ADD_FAILURE() << "a write is refused";
+      if (client_.reply().is_error()) ADD_FAILURE() << "write failed";
     }
   }
 
@@ -66,16 +67,17 @@ class Nodes {
   int next_ = 0, waiting_ = 0, values_ = 0;
 };
 
-// VXS_COST_SECONDS=1640 takes the time itself. Otherwise the changes of ten seconds come at once,
-// and are published because the test looks: what is written is the same.
-TEST(DiskCost, OfAChangeIsTenKilobytesAtMostAtFiveASecond) {
-  if (!support::Ext4Disk::is_possible()) GTEST_SKIP() << "no loop devices here";
+// With VXS_COST_SECONDS=1640, the test runs in real time for that many seconds. By default it sends
+// ten seconds' worth of changes in a burst and triggers publication with a status request, which
+// writes the same data.
+TEST(DiskCost, AtMostTenKilobytesPerChangeAtFiveChangesPerSecond) {
+  if (!support::Ext4Disk::is_possible()) GTEST_SKIP() << "loop devices are not available";
   test::leave_mount_namespace();
   const support::TempDir dir{"/dev/shm"};
   const std::string image = dir.path() + "/disk", mounted = dir.path() + "/mounted";
   support::Ext4Disk::make(image, 4096);
   const support::Ext4Disk disk(image, mounted);
-  // The journal and the sockets are in memory, as on a host.
+  // The journal and the sockets are on tmpfs, as on a real host.
   const support::VxenstoredProcess daemon(
       {.args = {"--state-dir", mounted + "/state"}, .parent_dir = "/dev/shm"});
   Nodes nodes(daemon.socket_path());
@@ -101,7 +103,7 @@ TEST(DiskCost, OfAChangeIsTenKilobytesAtMostAtFiveASecond) {
     publish();
   }
   const std::uint64_t each = (disk.written() - before) / static_cast<std::uint64_t>(changes);
-  std::printf("%d changes, %llu bytes each at the disk\n", changes,
+  std::printf("%d changes, %llu bytes written to disk per change\n", changes,
               static_cast<unsigned long long>(each));
   EXPECT_LE(each, kMostBytes);
 }

@@ -1,4 +1,4 @@
-// The file in which deaths of the history thread are counted, and what may become of it meanwhile.
+// Tests for the file that counts crashes of the history thread, including external changes to it.
 #include "daemon/history/history_deaths.hh"
 
 #include <gtest/gtest.h>
@@ -23,7 +23,8 @@ class Deaths : public testing::Test {
     EXPECT_TRUE(deaths.has_value());
     return (*deaths)->at(seq);
   }
-  // How a process ends that aborts at `seq`; the file has `bytes` by then.
+  // Forks a child that truncates the file to `bytes` and then aborts at `seq`. Returns its wait
+  // status.
   [[nodiscard]] int die_at(Seq seq, std::uintmax_t bytes = 40) const {
     const pid_t child = fork();
     if (child == 0) {
@@ -41,7 +42,7 @@ class Deaths : public testing::Test {
   std::string file_ = dir_.path() + "/deaths";
 };
 
-TEST_F(Deaths, AreCountedInARowAtOnePlace) {
+TEST_F(Deaths, CountsConsecutiveCrashesAtSameSeq) {
   EXPECT_EQ(WTERMSIG(die_at(5)), SIGABRT);
   EXPECT_EQ(WTERMSIG(die_at(5)), SIGABRT);
   EXPECT_EQ(at(5), 2U);
@@ -49,11 +50,11 @@ TEST_F(Deaths, AreCountedInARowAtOnePlace) {
   EXPECT_EQ(WTERMSIG(die_at(6)), SIGABRT);
   EXPECT_EQ(at(5), 0U);
   EXPECT_EQ(at(6), 1U);
-  EXPECT_EQ(at(6, "2"), 0U) << "another version may be mended";
+  EXPECT_EQ(at(6, "2"), 0U) << "a different version may have fixed the crash";
 }
 
-// Bug: the file was mapped, and the store that followed was a SIGBUS.
-TEST_F(Deaths, Bug_AFileThatIsShortenedMeanwhileEndsNobody) {
+// Regression test: the file was memory-mapped, so the first write after a truncation raised SIGBUS.
+TEST_F(Deaths, Bug_SurvivesTruncationOfFile) {
   EXPECT_EQ(WTERMSIG(die_at(5)), SIGABRT);
   EXPECT_EQ(WTERMSIG(die_at(5, 0)), SIGABRT);
   EXPECT_EQ(at(5), 2U);
@@ -66,7 +67,7 @@ TEST_F(Deaths, Bug_AFileThatIsShortenedMeanwhileEndsNobody) {
   EXPECT_EQ((*deaths)->at(5), 0U);
 }
 
-TEST_F(Deaths, AFileThatIsNotOursBeginsAnew) {
+TEST_F(Deaths, InvalidFileResetsCount) {
   EXPECT_EQ(WTERMSIG(die_at(5)), SIGABRT);
   fs::resize_file(file_, 39);
   EXPECT_EQ(at(5), 0U);

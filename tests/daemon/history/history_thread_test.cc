@@ -1,4 +1,4 @@
-// How the history thread ends: with everything visible, or at once when patience is over.
+// Tests for HistoryThread: shutdown, publication timing, memory use and low disk space.
 #include <gtest/gtest.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -40,7 +40,7 @@ class HistoryThreadTest : public testing::Test {
     journal_ = store::open_journal(*env_, options, perms_, tree_, report, [] {}).value();
   }
 
-  // Commits for the thread to follow; they are in the journal before it starts.
+  // Appends `count` commits to the journal, each of which creates a node.
   void commit(Seq count) {
     for (Seq i = 0; i < count; ++i) {
       const std::string path = "/" + std::to_string(journal_->last_seq());
@@ -55,7 +55,8 @@ class HistoryThreadTest : public testing::Test {
     }
   }
 
-  // Values for the same nodes, one after the other.
+  // Appends `count` commits that overwrite `nodes` nodes in turn. Creates the nodes first if the
+  // journal is empty.
   void write(int nodes, Seq count) {
     if (journal_->last_seq() == 0) commit(static_cast<Seq>(nodes));
     const std::string filler(200, 'x');
@@ -73,7 +74,7 @@ class HistoryThreadTest : public testing::Test {
     }
   }
 
-  // Everything posted runs at once, on the thread that posts.
+  // Creates a history thread whose posted tasks run immediately on the posting thread.
   [[nodiscard]] std::unique_ptr<HistoryThread> make() {
     return make([](const auto& task) { task(); });
   }
@@ -104,7 +105,7 @@ class HistoryThreadTest : public testing::Test {
                                  }});
   }
 
-  // Files of the repository that this process maps.
+  // Returns the number of repository files that this process has mapped.
   [[nodiscard]] std::size_t mapped() const {
     std::ifstream maps("/proc/self/maps");
     std::size_t count = 0;
@@ -123,13 +124,13 @@ class HistoryThreadTest : public testing::Test {
     return kb;
   }
 
-  // No thread of this process runs.
+  // Suspends all threads of this process for `time`, which must be less than a second.
   static void stand_still(std::chrono::milliseconds time) {
     const pid_t self = ::getpid();
     const pid_t child = ::fork();
     if (child == 0) {
       const timespec wait{.tv_sec = 0, .tv_nsec = time.count() * 1'000'000};
-      // Again and again, because on a busy machine the first one may come before the SIGSTOP.
+      // Repeat, because on a busy machine the first SIGCONT can arrive before the SIGSTOP.
       do {
         ::nanosleep(&wait, nullptr);
       } while (::kill(self, SIGCONT) == 0);
@@ -149,14 +150,14 @@ class HistoryThreadTest : public testing::Test {
   store::Tree tree_;
   std::unique_ptr<store::Journal> journal_;
   std::atomic<Seq> durable_ = 0;
-  std::atomic<Seq> appended_ = 0;  // what the thread may ask for while the test appends
+  std::atomic<Seq> appended_ = 0;  // last seq; the history thread reads it while the test appends
   history_test::FailingEnv failing_{*env_};
   std::atomic<bool> errors_expected_ = false;
   std::mutex mutex_;
   std::vector<std::string> said_;  // guarded by mutex_
 };
 
-TEST_F(HistoryThreadTest, StopWithPatienceMakesEverythingVisible) {
+TEST_F(HistoryThreadTest, StopPublishesAllRecordsWithinTimeout) {
   commit(2000);
   auto thread = make();
   thread->start();
@@ -166,9 +167,9 @@ TEST_F(HistoryThreadTest, StopWithPatienceMakesEverythingVisible) {
   EXPECT_EQ(durable_, 2000U);
 }
 
-// It ended without the tree it had asked for, and what was done was not in history until the next
-// start.
-TEST_F(HistoryThreadTest, Bug_AnEndInOrderWaitsForTheTreeThatHistoryAskedFor) {
+// Regression test: the thread exited without waiting for the snapshot that it had requested, so the
+// latest changes were missing from the history until the next start.
+TEST_F(HistoryThreadTest, Bug_CleanShutdownWaitsForRequestedSnapshot) {
   commit(5);
   std::vector<std::function<void()>> tasks;  // guarded by mutex_
   auto thread = make([&](std::function<void()> task) {
@@ -188,13 +189,13 @@ TEST_F(HistoryThreadTest, Bug_AnEndInOrderWaitsForTheTreeThatHistoryAskedFor) {
   thread.reset();
 }
 
-TEST_F(HistoryThreadTest, ARuleCountsForEachRecordThatIsAppendedAfterIt) {
+TEST_F(HistoryThreadTest, RedactionRuleAppliesToAllLaterRecords) {
   write(1, 1);
   auto thread = make();
   thread->start();
   ASSERT_TRUE(eventually([&] { return durable_ == journal_->last_seq(); }));
   const std::string known = std::to_string(journal_->last_seq() - 1) + "x";
-  write(1, 1000);  // which it reads meanwhile
+  write(1, 1000);  // the thread reads these concurrently
   const Seq last = journal_->last_seq();
   thread->redact({"/*"});
   write(1, 100);
@@ -202,14 +203,15 @@ TEST_F(HistoryThreadTest, ARuleCountsForEachRecordThatIsAppendedAfterIt) {
   EXPECT_EQ(thread->durable_seq(), last + 100);
   const std::string objects = history_test::git_ok(
       dir_.path() + "/history.git", "cat-file --batch --batch-all-objects --unordered");
-  EXPECT_NE(objects.find("\n" + known), std::string::npos) << "what was written stays";
+  EXPECT_NE(objects.find("\n" + known), std::string::npos) << "existing objects are not redacted";
   for (Seq value = last; value < last + 100; ++value) {
     EXPECT_EQ(objects.find("\n" + std::to_string(value) + "x"), std::string::npos) << value;
   }
 }
 
-// Real Xen in an emulator on a busy machine: what made a VM was one line of the log.
-TEST_F(HistoryThreadTest, Bug_RecordsOfASlowMomentAreNotFolded) {
+// Regression test, seen with emulated Xen on a busy machine: a stall caused all changes that
+// created a VM to be squashed into one commit.
+TEST_F(HistoryThreadTest, Bug_StallDoesNotCauseSquashing) {
   commit(1);
   auto thread = make();
   thread->start();
@@ -221,28 +223,29 @@ TEST_F(HistoryThreadTest, Bug_RecordsOfASlowMomentAreNotFolded) {
   EXPECT_EQ(thread->stats().folded, 0U);
 }
 
-// More than one look finds, after a moment in which it could not look (packs are joined, say).
-TEST_F(HistoryThreadTest, Bug_ManyRecordsOfASlowMomentAreNotFoldedEither) {
+// As above, but the stall (pack compaction, for example) leaves more records than fit in one batch.
+TEST_F(HistoryThreadTest, Bug_StallWithSeveralBatchesDoesNotCauseSquashing) {
   commit(1);
   auto thread = make();
   thread->start();
   ASSERT_TRUE(eventually([&] { return thread->stats().commits == 1; }));
-  commit(600);  // a look takes 512
+  commit(600);  // a batch is 512 records
   stand_still(std::chrono::milliseconds(700));
   thread->stop(60'000, [] {});
   EXPECT_EQ(thread->durable_seq(), 601U);
   EXPECT_EQ(thread->stats().folded, 0U);
 }
 
-// Tens of megabytes of maps and delta bases, for as long as nobody wrote anything.
-TEST_F(HistoryThreadTest, Bug_WhatWasReadForTheLastRecordsIsLetGoAtRest) {
+// Regression test: tens of megabytes of pack mappings and delta bases stayed in memory until the
+// next write.
+TEST_F(HistoryThreadTest, Bug_UnmapsPacksWhenIdle) {
   commit(100);
   auto thread = make();
   thread->start();
   thread->stop(60'000, [] {});
   thread = make();
   thread->start();
-  commit(1);  // it reads the tree this is to change
+  commit(1);  // makes the thread read the existing tree
   EXPECT_TRUE(eventually([&] { return mapped() > 0; }));
   thread->publish_soon();
   EXPECT_TRUE(eventually([&] { return durable_ == 101 && mapped() == 0; }));
@@ -252,10 +255,10 @@ TEST_F(HistoryThreadTest, Bug_WhatWasReadForTheLastRecordsIsLetGoAtRest) {
   thread->stop(60'000, [] {});
 }
 
-#if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // whose heaps keep what is freed
-// Each process was young, but what it had caught up with stayed in its heap: one kept_soak's bound
-// fell after 4,500 kills, as more had been left undone by the last ones than by the first ones.
-TEST_F(HistoryThreadTest, Bug_WhatItTookToCatchUpIsGivenBackAtRest) {
+#if !defined(VXS_ASAN) && !defined(VXS_TSAN)  // their allocators retain freed memory
+// Regression test: memory used for catching up stayed in the heap. kept_soak exceeded its memory
+// bound after 4,500 kills, because later daemons inherited a larger backlog than earlier ones.
+TEST_F(HistoryThreadTest, Bug_ReleasesCatchUpMemoryWhenIdle) {
   constexpr std::int64_t kSlackKb = 2 << 10;
   process::bound_heaps();
   const auto catch_up = [&] {
@@ -265,22 +268,23 @@ TEST_F(HistoryThreadTest, Bug_WhatItTookToCatchUpIsGivenBackAtRest) {
     return thread;
   };
   write(500, 10);
-  catch_up()->stop(60'000, [] {});  // what libraries keep
+  catch_up()->stop(60'000, [] {});  // warm up the libraries' permanent allocations
   write(500, 12'000);
   const std::int64_t before = anonymous_kb();
   auto thread = catch_up();
   EXPECT_TRUE(eventually([&] { return anonymous_kb() < before + kSlackKb; }))
-      << before << " KB before it, " << anonymous_kb() << " at rest";
+      << before << " KiB before catching up, " << anonymous_kb() << " KiB when idle";
   thread->stop(60'000, [] {});
 }
 #endif
 
-// Each publication costs a pack and several syncs, so what nobody asks for waits for company.
-TEST_F(HistoryThreadTest, PublishesAtOnceForWhoAsksAndElseEveryTenSeconds) {
+// Each publication costs a pack and several syncs, so commits are batched unless a reader requests
+// them.
+TEST_F(HistoryThreadTest, PublishesOnRequestOrEveryTenSeconds) {
   auto thread = make();
   thread->start();
   commit(1);
-  ASSERT_TRUE(eventually([&] { return durable_ == 1; })) << "the first one waits for nobody";
+  ASSERT_TRUE(eventually([&] { return durable_ == 1; })) << "the first commit is not delayed";
   const auto began = std::chrono::steady_clock::now();
   commit(1);
   std::this_thread::sleep_for(std::chrono::seconds(1));
@@ -294,14 +298,14 @@ TEST_F(HistoryThreadTest, PublishesAtOnceForWhoAsksAndElseEveryTenSeconds) {
   thread->stop(60'000, [] {});
 }
 
-// Who lived for less than the time that records wait for company made none of them visible, and
-// left more to the next one, for ever.
-TEST_F(HistoryThreadTest, Bug_OldRecordsAreVisibleHoweverShortTheDaemonsLivesAre) {
+// Regression test: a daemon that ran for less than the publication interval published nothing, so
+// the backlog grew with every restart.
+TEST_F(HistoryThreadTest, Bug_ShortLivedDaemonsPublishOldRecords) {
   commit(5);
   for (int i = 0; i < 300 && durable_ != 5; ++i) {
     auto thread = make();
     thread->start();
-    // A busy machine needs more.
+    // Allow more time in later rounds, in case the machine is busy.
     for (int ms = 0; ms < std::min(100 + i, 200) && durable_ != 5; ++ms) {
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
@@ -309,8 +313,9 @@ TEST_F(HistoryThreadTest, Bug_OldRecordsAreVisibleHoweverShortTheDaemonsLivesAre
   EXPECT_EQ(durable_, 5U);
 }
 
-// It went on to the end of the journal, however far that was, and the daemon's stop with it.
-TEST_F(HistoryThreadTest, AnAbandonedThreadEndsWithoutCatchingUpAndTheNextOneDoes) {
+// Regression test: the thread always read to the end of the journal, which could delay shutdown
+// indefinitely.
+TEST_F(HistoryThreadTest, AbortedThreadExitsEarlyAndNextThreadCatchesUp) {
   const Seq count = 10'000;
   commit(count);
   auto thread = make();
@@ -321,13 +326,13 @@ TEST_F(HistoryThreadTest, AnAbandonedThreadEndsWithoutCatchingUpAndTheNextOneDoe
 
   thread = make();
   thread->start();
-  EXPECT_TRUE(eventually([&] { return durable_ == count; })) << "nothing is lost by it";
+  EXPECT_TRUE(eventually([&] { return durable_ == count; })) << "aborting must not lose records";
   thread->stop(100'000, [] {});
 }
 
-// Each time the repository could be opened again, "history resumed" was said, and
-// every two seconds taken back.
-TEST_F(HistoryThreadTest, Bug_AFullDiskIsSaidOnceAndItsEndWhenSomethingWasWritten) {
+// Regression test: "history resumed" was logged whenever the repository could be reopened, followed
+// by another error every two seconds.
+TEST_F(HistoryThreadTest, Bug_LogsFullDiskOnceAndResumeOnlyAfterSuccessfulWrite) {
   commit(5);
   auto thread = make();
   thread->start();
@@ -354,9 +359,9 @@ TEST_F(HistoryThreadTest, Bug_AFullDiskIsSaidOnceAndItsEndWhenSomethingWasWritte
   EXPECT_EQ(said_[1], "info: history resumed");
 }
 
-// Others need the disk too: history leaves them room, and the journal is not to keep for it what
-// may never be written.
-TEST_F(HistoryThreadTest, BelowTheFloorItRestsAndGoesOnByItselfWithTwiceAsMuch) {
+// The history must leave disk space for other programs. While it is suspended, the journal must not
+// retain records that may never be written.
+TEST_F(HistoryThreadTest, SuspendsBelowKeepFreeAndResumesAtTwiceThatSpace) {
   constexpr std::uint64_t kMib = 1U << 20;
   const store::Space nearly_full{.free = 500 * kMib, .total = 10'000 * kMib};
   errors_expected_ = true;
@@ -365,20 +370,22 @@ TEST_F(HistoryThreadTest, BelowTheFloorItRestsAndGoesOnByItselfWithTwiceAsMuch) 
   auto thread = make();
   thread->start();
   ASSERT_TRUE(eventually([&] { return thread->resting(); }));
-  EXPECT_TRUE(eventually([&] { return durable_ == 5; })) << "the journal keeps it";
+  EXPECT_TRUE(eventually([&] { return durable_ == 5; }))
+      << "the journal must be free to drop the records";
   EXPECT_EQ(thread->durable_seq(), 0U);
   const std::string packs = dir_.path() + "/history.git/objects/pack";
   EXPECT_TRUE(std::filesystem::is_empty(packs));
 
   failing_.set_space({.free = 999 * kMib, .total = nearly_full.total});
-  std::this_thread::sleep_for(std::chrono::milliseconds(2500));  // it looks every two seconds
+  // free space is checked every two seconds
+  std::this_thread::sleep_for(std::chrono::milliseconds(2500));
   EXPECT_TRUE(thread->resting());
   failing_.set_space({.free = 1002 * kMib, .total = nearly_full.total});
   EXPECT_TRUE(eventually([&] { return thread->durable_seq() == 5; }));
   EXPECT_FALSE(thread->resting());
   EXPECT_FALSE(thread->failing());
 
-  // An operator who wants history more than room.
+  // Lowering keep-free also resumes the history.
   failing_.set_space(nearly_full);
   commit(5);
   ASSERT_TRUE(eventually([&] { return thread->resting(); }));
@@ -393,8 +400,8 @@ TEST_F(HistoryThreadTest, BelowTheFloorItRestsAndGoesOnByItselfWithTwiceAsMuch) 
   }
 }
 
-// Twice that can never be free.
-TEST_F(HistoryThreadTest, Bug_WithHalfTheDiskToKeepFreeItGoesOnAllTheSame) {
+// Twice this reserve is the whole disk, which can never be free.
+TEST_F(HistoryThreadTest, Bug_ResumesWhenKeepFreeIsHalfTheDisk) {
   constexpr std::uint64_t kMib = 1U << 20;
   errors_expected_ = true;
   failing_.set_space({.free = 4'000 * kMib, .total = 10'000 * kMib});

@@ -1,4 +1,5 @@
-// A guest's life as its host's history tells it: a daemon, a machine, stock git.
+// End-to-end test of domain events in the history, using a real daemon, a fake Xen machine and
+// stock git.
 #include <gtest/gtest.h>
 
 #include "tests/store/history/git_tool.hh"
@@ -13,7 +14,7 @@ namespace {
 
 using support::eventually;
 
-TEST(Lives, GitSaysThatAGuestCrashedAndWhenItWasReleased) {
+TEST(Lives, GitLogShowsIntroductionCrashAndRelease) {
   support::FakeMachine machine;
   support::VxenstoredOptions options;
   options.machine = machine.dir();
@@ -33,7 +34,7 @@ TEST(Lives, GitSaysThatAGuestCrashedAndWhenItWasReleased) {
         .text;
   };
   EXPECT_TRUE(eventually([&] { return log() == "dom5: introduced\n"; })) << log();
-  daemon.restart();  // the same life goes on
+  daemon.restart();  // must not start a new domain instance
   machine.shutdown(5, support::kCrash);
   EXPECT_TRUE(eventually([&] { return log() == "dom5: introduced\ndom5: shutdown crash\n"; }))
       << log();

@@ -1,4 +1,4 @@
-// Who waits for history: a stop, a little; a request, never.
+// Tests that the history delays shutdown only briefly and never delays a request.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -31,7 +31,7 @@ using support::zstrings;
 
 bool measures() { return std::getenv("VXS_BARS") != nullptr; }
 
-// Writes as fast as it is answered, until the daemon stops or stop().
+// Sends writes as fast as the daemon replies, until the daemon exits or stop() is called.
 class Flood {
  public:
   explicit Flood(const std::string& socket) : thread_([this, socket] { run(socket); }) {}
@@ -61,18 +61,18 @@ class Flood {
         for (int i = 0; i < kTogether; ++i) (void)client.reply();
         written_ += kTogether;
       }
-    } catch (const support::WireError&) {  // the daemon has stopped
+    } catch (const support::WireError&) {  // the daemon has exited
     }
   }
 
   std::atomic<bool> stop_ = false;
   std::atomic<long> written_ = 0;
-  std::thread thread_;  // last: it uses the others
+  std::thread thread_;  // declared last because it uses the other members
 };
 
-// 7.5 s were seen at a million commits: what history had not read yet, packs that were joined.
-// VXS_STOP_COMMITS=1000000 makes as many first.
-TEST(Stop, TakesASecondAtMostBesideAFloodAndTheNextStartGoesOn) {
+// Shutdown once took 7.5 s after a million commits, because it waited for unread records and for
+// pack compaction. Set VXS_STOP_COMMITS=1000000 to test at that scale.
+TEST(Stop, TakesAtMostOneSecondUnderLoadAndRestartCatchesUp) {
   const char* const wanted = std::getenv("VXS_STOP_COMMITS");
   const long commits = wanted != nullptr ? std::atol(wanted) : 30'000;
   VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
@@ -96,10 +96,9 @@ TEST(Stop, TakesASecondAtMostBesideAFloodAndTheNextStartGoesOn) {
   EXPECT_EQ(daemon.output().find("as a single gap commit"), std::string::npos) << daemon.output();
 }
 
-// Epochs end and go, packs are joined, and each sync of the disk takes up to nine tenths of a
-// second.
-TEST(Rotation, NoRequestWaitsForIt) {
-  const support::TempDir dir;  // on a disk: the library leaves memory alone
+// Epochs are closed and expire, and packs are compacted, while each disk sync takes up to 0.9 s.
+TEST(Rotation, DoesNotDelayRequests) {
+  const support::TempDir dir;  // on disk, because slow_disk does not delay tmpfs
   const std::string configuration = dir.path() + "/vxenstored.toml";
   std::ofstream(configuration) << "[history]\nmax-size = \"64M\"\n";
   VxenstoredProcess daemon(
@@ -119,14 +118,14 @@ TEST(Rotation, NoRequestWaitsForIt) {
     EXPECT_EQ(support::write(client, "/request", std::to_string(++asked)), "");
     longest = std::max(longest, duration_cast<milliseconds>(steady_clock::now() - sent));
     std::error_code none;
-    // When the second one ends, main has gone on from the first one.
+    // Once the second epoch has ended, main has moved past the first one.
     return std::distance(std::filesystem::directory_iterator(epochs, none), {}) > 1;
   })) << daemon.output();
   const auto took = duration_cast<milliseconds>(steady_clock::now() - begin);
-  std::printf("%ld requests in %ld ms, the longest %ld ms\n", asked,
+  std::printf("%ld requests in %ld ms, maximum latency %ld ms\n", asked,
               static_cast<long>(took.count()), static_cast<long>(longest.count()));
   EXPECT_GT(took, milliseconds(1000)) << "the disk was not slow";
-  // One that waited for a sync would have needed most of a second, and so would each after it.
+  // If requests waited for syncs, each would take most of a second.
   EXPECT_GT(asked, 20 * took / milliseconds(1000));
   if (measures()) {
     EXPECT_LT(longest, milliseconds(100));

@@ -1,4 +1,5 @@
-// How long an acknowledged change takes to be on main while somebody looks (docs/explanation/performance.md).
+// Measures the time from a change being acknowledged to its commit appearing on main while a reader
+// is polling (see docs/explanation/performance.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -37,20 +38,20 @@ constexpr int kCommitsPerMs = 5;
 constexpr milliseconds kBar{1000};
 constexpr milliseconds kBetweenLooks{5};
 
-// VXS_VISIBLE_SECONDS=60 looks for longer.
+// Returns the duration of the measurement: 3 seconds, or VXS_VISIBLE_SECONDS if set.
 std::chrono::seconds writing_time() {
   const char* const wanted = std::getenv("VXS_VISIBLE_SECONDS");
   return std::chrono::seconds(wanted != nullptr ? std::atoi(wanted) : 3);
 }
 
-// Makes 5,000 commits a second, each of its own, for as long as it lives.
+// Generates 5,000 single-write commits per second until it is stopped or destroyed.
 class Writer {
  public:
   explicit Writer(const std::string& socket) : thread_([this, socket] { run(socket); }) {}
   ~Writer() { (void)stop(); }
   Writer(const Writer&) = delete;
   Writer& operator=(const Writer&) = delete;
-  // How many it made.
+  // Stops the thread and returns the number of commits.
   long stop() {
     stop_ = true;
     if (thread_.joinable()) thread_.join();
@@ -71,18 +72,18 @@ class Writer {
                      .payload = zstrings({path}) + std::to_string(number)});
       }
       for (int i = 0; i < kCommitsPerMs; ++i) {
-        if (client.reply().is_error()) ADD_FAILURE() << "a write is refused";
+        if (client.reply().is_error()) ADD_FAILURE() << "write failed";
       }
       commits_ += kCommitsPerMs;
     }
   }
 
   std::atomic<bool> stop_ = false;
-  long commits_ = 0;    // the thread's until it is joined
-  std::thread thread_;  // last: it uses the others
+  long commits_ = 0;    // accessed only by the thread until it is joined
+  std::thread thread_;  // declared last because it uses the other members
 };
 
-// What /mark is on main for who opens the repository now; 0: it is not there yet.
+// Opens the repository and returns the value of /mark on main, or 0 if it does not exist yet.
 int mark_on_main(const std::string& repository) {
   const auto opened = store::reader::Repository::open(repository);
   if (!opened) return 0;
@@ -99,7 +100,8 @@ int mark_on_main(const std::string& repository) {
   return number;
 }
 
-// Marks the tree again and again and looks for the marks: how long each took, sorted.
+// Repeatedly writes /mark and polls main for the new values. Returns the latencies in ascending
+// order.
 std::vector<milliseconds> sample(const support::VxenstoredProcess& daemon) {
   struct Mark {
     int number;
@@ -122,7 +124,7 @@ std::vector<milliseconds> sample(const support::VxenstoredProcess& daemon) {
       times.push_back(std::chrono::duration_cast<milliseconds>(now - waiting.front().acknowledged));
     }
     if (now > until + std::chrono::minutes(1)) {
-      ADD_FAILURE() << waiting.size() << " marks never came";
+      ADD_FAILURE() << waiting.size() << " marks never appeared on main";
       break;
     }
     std::this_thread::sleep_for(kBetweenLooks);
@@ -131,7 +133,7 @@ std::vector<milliseconds> sample(const support::VxenstoredProcess& daemon) {
   return times;
 }
 
-TEST(Visible, AChangeIsOnMainWithinASecondBeside5000CommitsPerSecond) {
+TEST(Visible, UnderOneSecondAt5000CommitsPerSecond) {
   const support::VxenstoredProcess daemon({.parent_dir = "/dev/shm"});
   Writer writer(daemon.socket_path());
   const auto begin = steady_clock::now();
@@ -146,7 +148,7 @@ TEST(Visible, AChangeIsOnMainWithinASecondBeside5000CommitsPerSecond) {
   const bool bars = std::getenv("VXS_BARS") != nullptr;
   EXPECT_LE(times.back(), bars ? kBar : support::kPatience);
   if (!bars) return;
-  EXPECT_GE(rate, 0.95 * 1000 * kCommitsPerMs) << "that is less than was promised";
+  EXPECT_GE(rate, 0.95 * 1000 * kCommitsPerMs) << "the load was below the target rate";
 }
 
 }  // namespace

@@ -1,4 +1,5 @@
-// Who wrote, really: not xenstore-write, but the script that called it.
+// Tests that a commit identifies the script that ran xenstore-write, and not only xenstore-write
+// itself.
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -32,7 +33,7 @@ class Who : public ::testing::Test {
   support::VxenstoredProcess daemon_;
 };
 
-TEST_F(Who, TheScriptThatCalledTheClientIsNamed) {
+TEST_F(Who, RecordsScriptThatStartedClient) {
   const std::string script = daemon_.dir() + "/vif-bridge";
   std::ofstream(script) << "#!/bin/sh\nxenstore-write /hotplug-status connected\nexit 0\n";
   std::filesystem::permissions(script, std::filesystem::perms::owner_all);
@@ -47,7 +48,7 @@ TEST_F(Who, TheScriptThatCalledTheClientIsNamed) {
       << starter;
 }
 
-TEST_F(Who, OnlyTheFirstCommitOfAConnectionSaysItAndLaterOnesNameIt) {
+TEST_F(Who, OnlyFirstCommitHasStartedByAndLaterCommitsReferToIt) {
   support::WireClient client(daemon_.socket_path());
   ASSERT_EQ(support::write(client, "/first", "1"), "");
   ASSERT_EQ(support::write(client, "/second", "2"), "");

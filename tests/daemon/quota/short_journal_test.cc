@@ -18,7 +18,7 @@ class ShortJournal : public QuotaTest {
       ASSERT_EQ(write(guest, "large" + std::to_string(k), std::string(1900, 'x'), id), "OK");
     }
     journal.journal_bytes = 600'000;
-    EXPECT_EQ(end(guest, id), "nothing may leave");
+    EXPECT_EQ(end(guest, id), "no reply");
   }
 };
 
@@ -116,7 +116,7 @@ TEST_F(ShortJournal, G4_ARecordThatCanNeverFitIsRefusedAndSoIsOneThatWaitedTooLo
   EXPECT_EQ(write(dom0, "/dom0", "x"), "OK");
   const auto id = fill(100);
   journal.journal_bytes = 600'000;
-  EXPECT_EQ(end(guest, id), "nothing may leave");
+  EXPECT_EQ(end(guest, id), "no reply");
   clock.now_us += 61'000'000;
   server.end_of_pass();
   server.end_of_pass();

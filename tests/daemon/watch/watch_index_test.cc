@@ -1,4 +1,4 @@
-// Which watches a path concerns, rule by rule.
+// Tests each rule that determines which watches match a path.
 #include "daemon/server/watch_index.hh"
 
 #include <gmock/gmock.h>
@@ -39,7 +39,7 @@ class WatchIndexTest : public ::testing::Test {
   BasicWatchIndex<std::uint64_t> index_;
 };
 
-TEST_F(WatchIndexTest, D1_MatchesTheWatchedPathAndAllBelowAtComponentBoundaries) {
+TEST_F(WatchIndexTest, D1_MatchesPathAndDescendantsAtComponentBoundaries) {
   index_.add("/a/b", {}, 1);
   EXPECT_THAT(matches("/a/b"), ElementsAre(1));
   EXPECT_THAT(matches("/a/b/c/d"), ElementsAre(1));
@@ -51,14 +51,14 @@ TEST_F(WatchIndexTest, D1_MatchesTheWatchedPathAndAllBelowAtComponentBoundaries)
   EXPECT_THAT(matches(""), IsEmpty());
 }
 
-TEST_F(WatchIndexTest, D1_TheRootMatchesEveryAbsolutePathAndNoSpecialOne) {
+TEST_F(WatchIndexTest, D1_RootMatchesAllAbsolutePathsButNoSpecialPaths) {
   index_.add("/", {}, 1);
   EXPECT_THAT(matches("/"), ElementsAre(1));
   EXPECT_THAT(matches("/a/b/c"), ElementsAre(1));
   EXPECT_THAT(matches("@releaseDomain"), IsEmpty());
 }
 
-TEST_F(WatchIndexTest, D2_DepthCountsTheLevelsBelowThatStillMatch) {
+TEST_F(WatchIndexTest, D2_DepthLimitsMatchingLevels) {
   index_.add("/a", 0, 1);
   index_.add("/a", 1, 2);
   index_.add("/a", 2, 3);
@@ -70,7 +70,7 @@ TEST_F(WatchIndexTest, D2_DepthCountsTheLevelsBelowThatStillMatch) {
   EXPECT_THAT(matches("/a/b/c/d"), UnorderedElementsAre(4, 5));
 }
 
-TEST_F(WatchIndexTest, D2_DepthOneOnTheRootMatchesItsChildrenOnly) {
+TEST_F(WatchIndexTest, D2_DepthOneOnRootMatchesOnlyRootAndChildren) {
   index_.add("/", 1, 1);
   index_.add("/", 0, 2);
   EXPECT_THAT(matches("/"), UnorderedElementsAre(1, 2));
@@ -78,7 +78,7 @@ TEST_F(WatchIndexTest, D2_DepthOneOnTheRootMatchesItsChildrenOnly) {
   EXPECT_THAT(matches("/a/b"), IsEmpty());
 }
 
-TEST_F(WatchIndexTest, ExactMatchesLeaveOutTheWatchesAbove) {
+TEST_F(WatchIndexTest, ExactMatchExcludesWatchesOnAncestors) {
   index_.add("/a", {}, 1);
   index_.add("/a/b", 0, 2);
   EXPECT_THAT(exact("/a/b"), ElementsAre(2));
@@ -87,7 +87,7 @@ TEST_F(WatchIndexTest, ExactMatchesLeaveOutTheWatchesAbove) {
   EXPECT_THAT(exact("/"), IsEmpty());
 }
 
-TEST_F(WatchIndexTest, D5_SubtreeMeetsWatchesStrictlyBelowWhateverTheirDepth) {
+TEST_F(WatchIndexTest, D5_SubtreeMatchesWatchesStrictlyBelowRegardlessOfDepth) {
   index_.add("/", {}, 1);
   index_.add("/a", {}, 2);
   index_.add("/a/b", 0, 3);
@@ -101,7 +101,7 @@ TEST_F(WatchIndexTest, D5_SubtreeMeetsWatchesStrictlyBelowWhateverTheirDepth) {
   EXPECT_THAT(below("/", true), ElementsAre("4/a/b/c", "3/a/b", "5/a/bb", "2/a", "6/ab"));
 }
 
-TEST_F(WatchIndexTest, D11_SubtreeOfATransactionMeetsParentsFirst) {
+TEST_F(WatchIndexTest, D11_SubtreeOrderIsParentsFirstForTransactions) {
   for (const auto& [path, id] :
        {std::pair{"/a/b/c", 1}, {"/a/b", 2}, {"/a/z/y/x", 3}, {"/a/b-", 4}}) {
     index_.add(path, {}, static_cast<std::uint64_t>(id));
@@ -110,7 +110,7 @@ TEST_F(WatchIndexTest, D11_SubtreeOfATransactionMeetsParentsFirst) {
   EXPECT_THAT(below("/a", true), ElementsAre("1/a/b/c", "2/a/b", "4/a/b-", "3/a/z/y/x"));
 }
 
-TEST_F(WatchIndexTest, D5_SubtreeOfAPathWithinAnEdgeOfTheTrie) {
+TEST_F(WatchIndexTest, D5_SubtreeMatchesFromPathInsideTrieEdge) {
   index_.add("/a/b/c/d", {}, 1);
   EXPECT_THAT(below("/a", true), ElementsAre("1/a/b/c/d"));
   EXPECT_THAT(below("/a/b/c", true), ElementsAre("1/a/b/c/d"));
@@ -119,7 +119,7 @@ TEST_F(WatchIndexTest, D5_SubtreeOfAPathWithinAnEdgeOfTheTrie) {
   EXPECT_THAT(below("/a/b/", true), IsEmpty());
 }
 
-TEST_F(WatchIndexTest, D5_SubtreeOrderDoesNotDependOnTheOrderOfRegistration) {
+TEST_F(WatchIndexTest, D5_SubtreeOrderIsIndependentOfRegistrationOrder) {
   std::vector<std::string> paths{"/d/1", "/d/1/a", "/d/10", "/d/2/x/y", "/d/2", "/d/0"};
   const auto found = [&paths] {
     BasicWatchIndex<std::uint64_t> index;
@@ -138,7 +138,7 @@ TEST_F(WatchIndexTest, D5_SubtreeOrderDoesNotDependOnTheOrderOfRegistration) {
   } while (std::ranges::next_permutation(paths).found);
 }
 
-TEST_F(WatchIndexTest, D11_WhatWasToldBelowOnePathIsLeftOutAboveIt) {
+TEST_F(WatchIndexTest, D11_SkipsAlreadyVisitedSubtrees) {
   for (const auto& [path, id] :
        {std::pair{"/a/b/c/d", 1}, {"/a/b/c/e", 2}, {"/a/b", 3}, {"/a/x", 4}, {"/y", 5}}) {
     index_.add(path, {}, static_cast<std::uint64_t>(id));
@@ -150,7 +150,7 @@ TEST_F(WatchIndexTest, D11_WhatWasToldBelowOnePathIsLeftOutAboveIt) {
         path, false, [&found](std::uint64_t id) { found.push_back(id); }, &told);
     return found;
   };
-  EXPECT_THAT(below_now("/a/b/c/e"), IsEmpty());  // itself it heard of
+  EXPECT_THAT(below_now("/a/b/c/e"), IsEmpty());  // only watches strictly below the path match
   EXPECT_THAT(below_now("/a/b/c"), ElementsAre(1));
   EXPECT_THAT(below_now("/a/b/c"), IsEmpty());
   EXPECT_THAT(below_now("/a"), ElementsAre(3, 4));
@@ -158,7 +158,7 @@ TEST_F(WatchIndexTest, D11_WhatWasToldBelowOnePathIsLeftOutAboveIt) {
   EXPECT_THAT(below_now("/"), ElementsAre(5));
 }
 
-TEST_F(WatchIndexTest, D8_AnOwnerIsAskedNoMoreOnceItDeclines) {
+TEST_F(WatchIndexTest, D8_SkipsRemainingWatchesOfRejectedOwner) {
   for (std::uint64_t id = 1; id <= 9; ++id) index_.add("/a", {}, id, id % 3);
   index_.add("/a/b", {}, 10, 1);
   std::vector<std::uint64_t> asked;
@@ -171,11 +171,11 @@ TEST_F(WatchIndexTest, D8_AnOwnerIsAskedNoMoreOnceItDeclines) {
   asked.clear();
   index_.match_subtree_exact("/", false, wants_owner_0);
   EXPECT_THAT(asked, ElementsAre(3, 6, 9, 1, 2, 10));
-  EXPECT_FALSE(index_.remove("/a", 5, 1)) << "it is another's";
+  EXPECT_FALSE(index_.remove("/a", 5, 1)) << "the watch has a different owner";
   EXPECT_TRUE(index_.remove("/a", 5, 2));
 }
 
-TEST_F(WatchIndexTest, D18_BareSpecialEventsGoToWatchesWithoutDepth) {
+TEST_F(WatchIndexTest, D18_PlainSpecialEventsMatchWatchesWithoutDepth) {
   index_.add("@releaseDomain", {}, 1);
   index_.add("@releaseDomain", 0, 2);
   index_.add("@releaseDomain", 1, 3);
@@ -187,7 +187,7 @@ TEST_F(WatchIndexTest, D18_BareSpecialEventsGoToWatchesWithoutDepth) {
   EXPECT_THAT(matches("@other"), IsEmpty());
 }
 
-TEST_F(WatchIndexTest, D18_PerDomainEventsGoToWatchesWithDepthAndToThatDomainsOwn) {
+TEST_F(WatchIndexTest, D18_PerDomainEventsMatchWatchesWithDepthOrSameDomid) {
   index_.add("@releaseDomain", {}, 1);
   index_.add("@releaseDomain", 0, 2);
   index_.add("@releaseDomain", 1, 3);
@@ -200,7 +200,7 @@ TEST_F(WatchIndexTest, D18_PerDomainEventsGoToWatchesWithDepthAndToThatDomainsOw
   EXPECT_THAT(matches("@introduceDomain/5"), ElementsAre(7));
 }
 
-TEST_F(WatchIndexTest, RemovedWatchesMatchNoMoreAndLeaveNoMemory) {
+TEST_F(WatchIndexTest, RemovedWatchesStopMatchingAndFreeMemory) {
   const std::size_t empty = index_.bytes();
   EXPECT_FALSE(index_.remove("/a", 1));
   index_.add("/a/b/c", {}, 1);
@@ -210,7 +210,7 @@ TEST_F(WatchIndexTest, RemovedWatchesMatchNoMoreAndLeaveNoMemory) {
   index_.add("@releaseDomain/5", {}, 1);
   EXPECT_EQ(index_.size(), 5U);
   EXPECT_GT(index_.bytes(), empty);
-  EXPECT_FALSE(index_.remove("/a", 1));  // a place in the trie, not a watch
+  EXPECT_FALSE(index_.remove("/a", 1));  // a prefix of watched paths, but not watched
   EXPECT_FALSE(index_.remove("/a/b/c", 3));
   EXPECT_TRUE(index_.remove("/a/b/c", 1));
   EXPECT_FALSE(index_.remove("/a/b/c", 1));
@@ -223,7 +223,7 @@ TEST_F(WatchIndexTest, RemovedWatchesMatchNoMoreAndLeaveNoMemory) {
   EXPECT_EQ(index_.bytes(), empty);
 }
 
-TEST_F(WatchIndexTest, AWatchOnADeepPathTakesMemoryForItsPathOnly) {
+TEST_F(WatchIndexTest, DeepWatchUsesLittleMoreMemoryThanItsPath) {
   std::string path;
   for (int i = 0; i < 1'500; ++i) path += "/x";
   const std::size_t empty = index_.bytes();
@@ -232,7 +232,7 @@ TEST_F(WatchIndexTest, AWatchOnADeepPathTakesMemoryForItsPathOnly) {
   EXPECT_THAT(matches(path), ElementsAre(1));
   EXPECT_THAT(matches(path + "/y"), ElementsAre(1));
   EXPECT_THAT(matches(path.substr(0, path.size() - 2)), IsEmpty());
-  // Forks within it are split and joined again.
+  // Adding and removing watches on prefixes splits and merges the trie's edges.
   for (std::size_t length = 2; length < path.size(); length += 2) {
     index_.add(path.substr(0, length), {}, length);
   }
@@ -242,10 +242,10 @@ TEST_F(WatchIndexTest, AWatchOnADeepPathTakesMemoryForItsPathOnly) {
     ASSERT_TRUE(index_.remove(path.substr(0, length), length));
   }
   EXPECT_THAT(matches(path), ElementsAre(1));
-  EXPECT_LT(index_.bytes() - empty, path.size() + 50'000);  // the grown hash table
+  EXPECT_LT(index_.bytes() - empty, path.size() + 50'000);  // the hash table does not shrink
 }
 
-TEST(WatchTrie, HoldsNoMoreNodesThanTwiceTheWatchedPaths) {
+TEST(WatchTrie, HasAtMostTwoNodesPerWatchedPath) {
   WatchTrie trie;
   for (std::uint64_t i = 0; i < 1'000; ++i) {
     trie.add("/local/domain/" + std::to_string(i % 100) + "/device/" + std::to_string(i), {}, i);

@@ -1,4 +1,5 @@
-// Random watches and events against a list of watches and the rules' own words.
+// Property test that compares the watch index with a simple reference model, using random watches
+// and events.
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
@@ -38,7 +39,7 @@ bool is_below(const std::string& path, const std::string& top) {
 
 long level(const std::string& path) { return path == "/" ? 0 : std::ranges::count(path, '/'); }
 
-/// D1, D2 and D18 in the words of the conformance items.
+/// Direct implementation of conformance items D1, D2 and D18.
 bool concerns(const Watched& watch, const std::string& path) {
   if (path == "@releaseDomain") return watch.path == path && !watch.depth;
   if (path == "@releaseDomain/7") {
@@ -49,7 +50,7 @@ bool concerns(const Watched& watch, const std::string& path) {
   return !watch.depth || level(path) - level(watch.path) <= static_cast<long>(*watch.depth);
 }
 
-RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesWhatTheRulesSay, ()) {
+RC_GTEST_PROP(WatchModel, D1_D2_D5_D18_MatchesReferenceModel, ()) {
   const auto digits = rc::gen::mapcat(rc::gen::inRange(0, 6), [](int size) {
     return rc::gen::container<std::vector<unsigned>>(static_cast<std::size_t>(size),
                                                      rc::gen::inRange(0U, 7U));
