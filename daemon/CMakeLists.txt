@@ -1,4 +1,4 @@
-# The daemon: its parts are libraries, so that tests reach them; app/ makes the executable.
-foreach(room host session xen server supervisor transport history update app)
-  add_subdirectory(${room})
+# The daemon's components are libraries, so that tests can link them. app/ builds the executable.
+foreach(folder host session xen server supervisor transport history update app)
+  add_subdirectory(${folder})
 endforeach()

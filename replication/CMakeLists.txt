@@ -1,4 +1,5 @@
-# Replication to etcd (README.md). What decides is built everywhere; what talks to etcd, where gRPC is.
+# Replication to etcd (see README.md). The replication logic is always built. The etcd client and
+# the executable are built only if gRPC is available.
 vxs_library(vxs_replication
   SOURCES copy/copier.cc copy/journal_copy.cc copy/restore.cc
     vms/fleet_vms.cc vms/host_domains.cc vms/vm_entry.cc vms/vm_list.cc
@@ -18,7 +19,7 @@ add_custom_command(
   COMMAND protobuf::protoc --cpp_out=${CMAKE_CURRENT_BINARY_DIR} --grpc_out=${CMAKE_CURRENT_BINARY_DIR}
     --plugin=protoc-gen-grpc=${VXS_GRPC_PLUGIN} -I${CMAKE_CURRENT_SOURCE_DIR}/etcd etcd.proto
   DEPENDS etcd/etcd.proto VERBATIM)
-# One unit, because gRPC's headers take longer than all the rest.
+# Built as one translation unit, because parsing gRPC's headers dominates the compile time.
 add_library(vxs_etcd STATIC etcd/client.cc ${generated})
 vxs_unite(vxs_etcd)
 target_include_directories(vxs_etcd SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

@@ -1,4 +1,4 @@
-# Over a hundred programs are linked here, and mold takes a tenth of the time that ld takes.
+# Use mold if available: it links the more than 100 test programs ten times faster than ld.
 find_program(VXS_MOLD mold)
 if(VXS_MOLD AND VXS_SANITIZE STREQUAL "" AND NOT CMAKE_CROSSCOMPILING)
   add_link_options(-fuse-ld=mold)
@@ -8,7 +8,7 @@ foreach(folder support protocol store transactions daemon replication tools conf
         crash fuzz abuse scene web xen)
   add_subdirectory(${folder})
 endforeach()
-# Figures of an instrumented build say nothing, and nobody packages it.
+# Sanitizer builds are neither benchmarked nor packaged.
 if(VXS_SANITIZE STREQUAL "")
   add_subdirectory(bench)
   add_subdirectory(packages)

@@ -1,7 +1,7 @@
 add_subdirectory(web)
 
-# vxs, the command line tool. The binary is <build>/tools/vxs, so no directory of that name may
-# exist in the build tree: the target is defined here, its sources lie in vxs/.
+# vxs, the command-line tool. The target is defined here rather than in vxs/, because a build
+# directory <build>/tools/vxs would collide with the binary of the same name.
 vxs_library(vxs_tool
   SOURCES
     vxs/at.cc
@@ -65,5 +65,6 @@ vxs_library(vxs_tool
 
 vxs_executable(vxs SOURCES vxs/main.cc LINK vxs_tool)
 set_target_properties(vxs PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tools)
-# Of all copies of a template's function the linker keeps the first, and these are optimised best.
+# The linker keeps the first copy of each template instantiation. List these objects first, because
+# they are compiled with more optimisation than the rest of vxs.
 target_sources(vxs PRIVATE $<TARGET_OBJECTS:vxs_history_reader> $<TARGET_OBJECTS:vxs_history>)

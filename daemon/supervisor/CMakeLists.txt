@@ -1,4 +1,4 @@
-# The protocol, which the daemon speaks too, and the supervisor.
+# The supervisor, and the protocol that it shares with the daemon.
 vxs_library(vxs_supervisor_channel
   SOURCES channel.cc hand_over.cc message.cc
   LINK vxs_process)

@@ -1,4 +1,4 @@
-# The door to Xen. The headers of Xen need the GNU dialect (aligned 64-bit types).
+# The hypervisor interface. Xen's headers require GNU extensions (aligned 64-bit types).
 vxs_library(vxs_hypervisor
   SOURCES domain_list.cc xen_hypervisor.cc
   LINK vxs_protocol PkgConfig::xenevtchn PkgConfig::xengnttab PkgConfig::xencall)

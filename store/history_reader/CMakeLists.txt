@@ -1,4 +1,4 @@
-# Reading the Git history: for vxs and for recovery.
+# Reads the Git history, for vxs and for recovery.
 vxs_library(vxs_history_reader
   SOURCES
     blame.cc

@@ -1,4 +1,4 @@
-# The journal: Env, records, segments, checkpoints, recovery.
+# The journal (write-ahead log): Env, records, segments, checkpoints and recovery.
 vxs_library(vxs_journal
   SOURCES
     ../posix_env.cc ../record.cc
@@ -8,7 +8,7 @@ vxs_library(vxs_journal
     state_encoder.cc survey.cc system_codec.cc tail.cc unreadable.cc written_journal.cc
   LINK vxs_store Threads::Threads)
 
-# The same format by protoc, for tests and for tools that want to show a record's fields.
+# protoc-generated classes for the record format, for tests and for tools that print records.
 protobuf_generate_cpp(record_pb_sources record_pb_headers record.proto)
 add_library(vxs_journal_proto STATIC ${record_pb_sources})
 target_include_directories(vxs_journal_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})

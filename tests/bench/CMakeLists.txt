@@ -1,5 +1,4 @@
-# The load generator, the recovery benchmark, and one Google Benchmark binary
-# for each micro_*.cc.
+# The load generator, the recovery benchmark, and one Google Benchmark binary for each micro_*.cc.
 
 vxs_library(vxs_bench
   SOURCES bars.cc block_script.cc bulk.cc closed_loop.cc connection.cc cpu_meter.cc echo_server.cc
@@ -44,9 +43,9 @@ foreach(source ${VXS_MICRO_BENCHMARKS})
   endforeach()
 endforeach()
 
-# Ten times the project's limits, and of time without a processor: what this catches is a mistake, not
-# noise, nor what other tests do at the same time.
-# A sanitizer's build measures the sanitizer.
+# These tests allow ten times the project's thresholds and discount time spent waiting for a CPU, so
+# that they detect regressions rather than noise from concurrent tests. They are skipped in
+# sanitizer builds, where the instrumentation dominates the timings.
 if(VXS_SANITIZE STREQUAL "")
   add_dependencies(loadgen fakexen)
   add_test(NAME bench_quick COMMAND loadgen --quick --bars --bar-factor 10)

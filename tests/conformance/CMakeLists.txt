@@ -1,4 +1,4 @@
-# What clients see on the wire, chapter by chapter of the conformance list.
+# Protocol conformance tests, organised by chapter of the conformance list.
 vxs_library(vxs_conformance
   SOURCES client.cc fixture.cc run_client.cc
   LINK vxs_test_support GTest::gmock)
@@ -15,7 +15,7 @@ vxs_test(conformance_test
   TIMEOUT 120)
 add_dependencies(conformance_test fakexen)
 
-# Has mounts of its own, so that /dev/log is its own; needs root.
+# Uses a mount namespace to get a private /dev/log, and therefore requires root.
 vxs_test(conformance_syslog_test
   SOURCES syslog_test.cc
   LINK vxs_conformance
@@ -27,7 +27,7 @@ vxs_test(conformance_clients_test
   TIMEOUT 120)
 add_dependencies(conformance_clients_test libxenstore_client)
 
-# Needs tshark.
+# Requires tshark.
 vxs_test(conformance_wireshark_test
   SOURCES wireshark_test.cc
   LINK vxs_conformance
@@ -45,8 +45,8 @@ vxs_test(conformance_limits_test
   LINK vxs_conformance
   TIMEOUT 240)
 
-# Below a supervisor, which is what a host runs. The limits are tried without one: who accepts
-# clients and who keeps their sessions is all that differs.
+# Run under a supervisor, as on a real host. The limit tests run without one; the only difference is
+# which process accepts clients and holds their sessions.
 set_property(TEST conformance_test APPEND PROPERTY ENVIRONMENT "VXS_SUPERVISED=1")
 if(TARGET vxenstored-supervise)
   add_dependencies(conformance_test vxenstored-supervise)
@@ -56,7 +56,8 @@ if(TARGET vxs_app)
   vxs_test(conformance_guest_test SOURCES guest_test.cc LINK vxs_app)
 endif()
 
-# Each item of the list has a test or a reason, and docs/internals/conformance.md says so.
+# Checks that every conformance item has a test or a reason for not having one, and that
+# docs/internals/conformance.md is up to date.
 add_test(NAME conformance_doc COMMAND ${CMAKE_SOURCE_DIR}/tools/conformance-doc --check)
 
 foreach(test conformance_test conformance_syslog_test conformance_clients_test

@@ -1,5 +1,5 @@
-# kill -9, lost and damaged files, full and failing disks: the real daemon, what it acknowledged, and
-# what its repository shows afterwards.
+# Runs the real daemon against SIGKILL, missing or corrupt files, and full or failing disks, and
+# compares the writes it acknowledged with the recovered store and history.
 vxs_library(vxs_crash_support
   SOURCES model.cc repository.cc store_dump.cc
   LINK vxs_test_support vxs_history_reader)
@@ -9,7 +9,7 @@ vxs_executable(kill_soak
   LINK vxs_crash_support CLI11::CLI11 Threads::Threads)
 add_dependencies(kill_soak vxenstored)
 
-# Some kills with each kind of segment; `tests/long answered` has more.
+# A short run for each kind of journal segment. `tests/long durability` runs many more kills.
 function(vxs_kill_soak name)
   add_test(NAME ${name} COMMAND kill_soak ${ARGN})
   set_tests_properties(${name} PROPERTIES TIMEOUT 1500 LABELS crash
@@ -35,7 +35,7 @@ vxs_test(crash_recovery_test
   LINK vxs_crash_support TIMEOUT 300 LABELS crash)
 add_dependencies(crash_recovery_test vxenstored)
 
-# Another boot of the machine, as the daemon sees it.
+# Preloaded library that makes the daemon see a different boot ID, to simulate a reboot.
 add_library(other_boot SHARED other_boot.cc)
 target_link_libraries(other_boot PRIVATE vxs_flags)
 vxs_test(crash_reboot_test
@@ -63,7 +63,7 @@ vxs_test(crash_full_disk_test
   LINK vxs_crash_support TIMEOUT 300 LABELS crash)
 add_dependencies(crash_full_disk_test vxenstored)
 
-# Disks that fail while the daemon dies on them, under connections that are kept.
+# Disk failures combined with daemon crashes, while connections are preserved.
 add_library(failing_disk SHARED failing_disk.cc)
 target_link_libraries(failing_disk PRIVATE vxs_flags)
 vxs_test(crash_kept_disk_test
@@ -71,7 +71,7 @@ vxs_test(crash_kept_disk_test
   LINK vxs_crash_support TIMEOUT 300 LABELS crash)
 add_dependencies(crash_kept_disk_test vxenstored vxenstored-supervise failing_disk)
 
-# A bug for the test of poison to meet.
+# Preloaded library that injects a crash for the poison request tests.
 add_library(planted_bug SHARED planted_bug.cc)
 target_compile_options(planted_bug PRIVATE -O1 -fno-builtin $<$<CXX_COMPILER_ID:GNU>:-fno-tree-loop-distribute-patterns>)
 vxs_test(crash_kept_test
@@ -79,13 +79,13 @@ vxs_test(crash_kept_test
   LINK vxs_crash_support vxs_session_area_support TIMEOUT 300 LABELS crash PARTS 2)
 add_dependencies(crash_kept_test vxenstored vxenstored-supervise planted_bug)
 
-# What happens to domains, guests and clients while the daemon is down.
+# Changes to domains, guests and clients while the daemon is down.
 vxs_test(crash_kept_guests_test
   SOURCES kept_guests_test.cc
   LINK vxs_crash_support TIMEOUT 300 LABELS crash)
 add_dependencies(crash_kept_guests_test vxenstored vxenstored-supervise fakexen)
 
-# What is under way on rings when the daemon is killed.
+# Messages that are in flight on guest rings when the daemon is killed.
 vxs_test(crash_kept_rings_test
   SOURCES kept_rings_test.cc
   LINK vxs_crash_support vxs_guest_modes TIMEOUT 300 LABELS crash)

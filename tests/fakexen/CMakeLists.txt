@@ -1,21 +1,23 @@
-# Preloaded under uninstrumented, packaged programs: no sanitizer may be in it.
+# This library is preloaded into the distribution's uninstrumented binaries, so it must be built
+# without sanitizers.
 add_library(fakexen SHARED dom0.cc domains.cc evtchn.cc gnttab.cc limits.cc machine.cc machine_ports.cc
   paths.cc the_machine.cc xencall.cc xenctrl.cc)
 vxs_unite(fakexen)
 target_link_libraries(fakexen PRIVATE vxs_flags)
 target_compile_options(fakexen PRIVATE -fno-sanitize=all -O2)
-# Nothing of its own C++ may meet that of the program it is preloaded under.
+# Link the C++ runtime statically and hide its symbols, so that they cannot clash with those of the
+# host program.
 target_link_options(fakexen PRIVATE -fno-sanitize=all -static-libstdc++ -static-libgcc
   -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/exports.map)
 set_target_properties(fakexen PROPERTIES LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/exports.map)
-# Xen's public headers need the GNU dialect (aligned 64-bit types).
+# Xen's public headers require GNU extensions (aligned 64-bit types).
 set_target_properties(fakexen PROPERTIES CXX_EXTENSIONS ON DISABLE_PRECOMPILE_HEADERS ON)
 
-# The machine for guests and tests, instrumented as they are.
+# The simulated machine for guests and tests, built with the same sanitizers as they are.
 vxs_library(vxs_fake_machine SOURCES machine.cc machine_ports.cc)
 set_target_properties(vxs_fake_machine PROPERTIES CXX_EXTENSIONS ON DISABLE_PRECOMPILE_HEADERS ON)
 
-# Guests at work and at abuse; the program is one of them in a process of its own.
+# Well-behaved and malicious guest workloads. fake-guest runs one of them in a separate process.
 vxs_library(vxs_guest_modes SOURCES guest_modes.cc LINK vxs_test_support)
 vxs_executable(fake-guest SOURCES fake_guest.cc LINK vxs_guest_modes CLI11::CLI11)
 vxs_test(fake_guest_test SOURCES fake_guest_test.cc LINK vxs_test_support TIMEOUT 120)

@@ -1,5 +1,5 @@
-# vxs_fuzz_target(NAME LIBRARIES…): the fuzzer fuzz_NAME from fuzz_NAME.cc where
-# VXS_FUZZ is on; in other builds a test that replays corpus/NAME.
+# vxs_fuzz_target(NAME LIBRARIES...): with VXS_FUZZ, builds the fuzzer fuzz_NAME from fuzz_NAME.cc.
+# Otherwise, adds a test that replays corpus/NAME.
 add_custom_target(fuzzers)
 function(vxs_fuzz_target name)
   if(VXS_FUZZ)

@@ -1,5 +1,5 @@
-add_test(NAME packages_life COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/life ${CMAKE_BINARY_DIR})
-set_tests_properties(packages_life PROPERTIES COST 50 TIMEOUT 1200)
+add_test(NAME packages_lifecycle COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lifecycle ${CMAKE_BINARY_DIR})
+set_tests_properties(packages_lifecycle PROPERTIES COST 50 TIMEOUT 1200)
 
 if(TARGET static_programs)
   add_test(NAME packages_static COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/static ${CMAKE_BINARY_DIR})

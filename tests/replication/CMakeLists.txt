@@ -1,4 +1,5 @@
-# Replication: what decides, in memory; and with real etcd servers, where the client is built.
+# In-memory tests of the replication logic and, if the etcd client is built, tests against real etcd
+# servers.
 vxs_test(replication_test
   SOURCES copier_test.cc writer_test.cc
   LINK vxs_replication fuzz_support)
@@ -33,7 +34,7 @@ if(TARGET vxs_etcd)
     TIMEOUT 120 PARTS 2)
   add_dependencies(replication_etcd_shared_test vxenstored vxenstored-supervise vxenstored-replicate vxs)
   add_dependencies(replication_etcd_fleet_test fakexen vxenstored vxenstored-replicate vxs)
-  # Limits of time: a sanitizer's build measures the sanitizer.
+  # This test checks timing thresholds, which are meaningless in a sanitizer build.
   if(VXS_SANITIZE STREQUAL "")
     vxs_test(replication_etcd_takeover_test
       SOURCES large_store_test.cc load.cc shared_host.cc tcp_proxy.cc

@@ -1,4 +1,5 @@
-# A recorded host: VMs that start, and VMs that do not. README.md has the cast.
+# Records the history of a simulated host on which some VMs start and others fail. README.md lists
+# the VMs.
 add_library(scene_clock SHARED clock.c)
 target_compile_options(scene_clock PRIVATE -fno-sanitize=all)
 target_link_options(scene_clock PRIVATE -fno-sanitize=all)

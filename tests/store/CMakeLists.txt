@@ -6,7 +6,7 @@ vxs_test(store_tree_model_test
   SOURCES tree_model_test.cc tree_model.cc
   LINK vxs_store rapidcheck rapidcheck_gtest)
 
-# The same tree with name hashes of three bits: everything collides.
+# The same tree with 3-bit name hashes, to force hash collisions.
 set(tree_sources child_index child_order child_set perm_set tree tree_load tree_node tree_walk)
 list(TRANSFORM tree_sources PREPEND ${CMAKE_SOURCE_DIR}/store/)
 list(TRANSFORM tree_sources APPEND .cc)
@@ -18,7 +18,7 @@ vxs_test(store_tree_collision_test
   SOURCES tree_model_test.cc tree_large_test.cc tree_model.cc
   LINK vxs_store_colliding rapidcheck rapidcheck_gtest)
 
-# Replaces operator new to make it fail.
+# Replaces operator new to inject allocation failures.
 vxs_test(store_tree_memory_test
   SOURCES tree_memory_test.cc tree_failing_new.cc tree_model.cc
   LINK vxs_store)

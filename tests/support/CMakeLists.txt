@@ -13,10 +13,10 @@ vxs_library(vxs_test_support
           wire_client.cc
   LINK vxs_fake_machine vxs_places)
 
-# Runs a program as on Linux 4.19.
+# Runs a program without the system calls that were added after Linux 4.19.
 vxs_executable(old_kernel SOURCES old_kernel.cc)
 
-# A disk that stands still now and then.
+# Preloaded library that simulates a disk that stalls periodically.
 add_library(slow_disk SHARED slow_disk.cc)
 target_link_libraries(slow_disk PRIVATE vxs_flags)
 

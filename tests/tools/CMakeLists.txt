@@ -1,4 +1,5 @@
-# vxs and the history reader, on a repository written by the letter of docs/reference/git-format.md.
+# Tests vxs and the history reader on a repository that is built strictly according to
+# docs/reference/git-format.md.
 vxs_library(vxs_tools_test_support
   SOURCES layout_repo.cc run_vxs.cc sample_history.cc
   LINK vxs_history vxs_test_support PkgConfig::libgit2 vxs_hashes)
@@ -38,10 +39,10 @@ if(TARGET vxenstored)
   add_dependencies(vxs_health_test fakexen vxenstored vxenstored-supervise vxs)
 endif()
 
-# Files, functions and tests that the documents name are there.
+# Checks that the files, functions and tests mentioned in the documentation exist.
 add_test(NAME documents COMMAND ${CMAKE_SOURCE_DIR}/tools/docs-check)
 
-# What a host must have for the daemon to start. Sanitizers bring libraries of their own.
+# Checks which shared libraries the daemon requires. Skipped with sanitizers, which add their own.
 if(TARGET vxenstored AND NOT VXS_SANITIZE AND NOT VXS_FUZZ)
   add_test(NAME needed_libraries COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/needed_libraries
     $<TARGET_FILE:vxenstored> $<TARGET_FILE:vxenstored-supervise>)
@@ -53,12 +54,12 @@ if(TARGET vxenstored)
   set_tests_properties(promtool_checks PROPERTIES SKIP_RETURN_CODE 77)
   add_test(NAME json_schema COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/json_schema_test.py)
   set_tests_properties(json_schema PROPERTIES TIMEOUT 600 ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
-  # What a newcomer runs first, but for what it installs and builds.
+  # Runs the quickstart demonstration, skipping its install and build steps.
   add_test(NAME quickstart COMMAND ${CMAKE_SOURCE_DIR}/tools/quickstart --exit --built ${CMAKE_BINARY_DIR})
   set_tests_properties(quickstart PROPERTIES TIMEOUT 600)
 endif()
 
-# Beside the packaged C xenstored; what it needs of the fake machine is built with it.
+# Exchanges state streams with the distribution's C xenstored, which runs on the fake Xen library.
 vxs_test(vxs_stream_test
   SOURCES run_vxs.cc stream_test.cc
   LINK vxs_protocol vxs_test_support nlohmann_json::nlohmann_json util

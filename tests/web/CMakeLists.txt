@@ -1,4 +1,4 @@
-# The page of `vxs web`: the rules of its server here, all the rest in a real browser.
+# The web UI. The server's rules are unit-tested; everything else is tested in a real browser.
 vxs_test(web_rules_test
   SOURCES rules_test.cc
   LINK vxs_tool vxs_test_support)

@@ -1,3 +1,3 @@
-# The emulation itself is tests/xen/run, a part of .ci/run: it downloads packages and takes minutes.
-# Here only what judges it.
+# Tests only the harness's result checking. The emulation itself downloads packages and takes
+# minutes, so it is run by tests/xen/run as part of .ci/run.
 add_test(NAME xen_harness_test COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/harness_test.py)

@@ -1,4 +1,4 @@
-# Every library the project links, all of them packages of Debian 12 and 13.
+# External libraries. All of them are packaged in Debian 12 and 13.
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 find_package(OpenSSL REQUIRED COMPONENTS Crypto)

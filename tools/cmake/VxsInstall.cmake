@@ -1,5 +1,5 @@
-# What `cmake --install` puts where; the packages are made of it (tools/packaging). Units, manual pages and
-# scripts name the programs below /usr.
+# Install rules, also used to build the packages (tools/packaging). The systemd units, manual pages
+# and scripts assume the prefix /usr.
 if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
   set_property(CACHE CMAKE_INSTALL_PREFIX PROPERTY VALUE /usr)
 endif()
@@ -8,7 +8,7 @@ install(TARGETS vxenstored vxenstored-supervise DESTINATION sbin)
 install(TARGETS vxs DESTINATION bin)
 install(PROGRAMS systemd/vxenstored-archive tools/packaging/vxenstored-enable tools/packaging/vxenstored-disable
   DESTINATION sbin)
-# In the place of these, if wanted.
+# Optional static replacements for the binaries above.
 if(TARGET static_programs)
   install(TARGETS vxenstored-static vxenstored-supervise-static DESTINATION sbin COMPONENT static EXCLUDE_FROM_ALL)
   install(TARGETS vxs-static DESTINATION bin COMPONENT static EXCLUDE_FROM_ALL)

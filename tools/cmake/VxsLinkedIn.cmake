@@ -1,30 +1,33 @@
-# Libraries whose file names change with each release of a distribution become part of our programs, so
-# that a program built on one release starts on the next. Each keeps the target's name that its own
-# package uses. A security fix in one of them reaches us by a new build. tests/tools/needed_libraries knows
-# what the daemon may still need of a host.
+# Libraries whose sonames change between distribution releases are linked statically, so that a
+# binary built on one release runs on the next. Each keeps the target name that its own package
+# uses. A security fix in one of them requires a rebuild. tests/tools/needed_libraries lists the
+# shared libraries that the daemon may still depend on.
 
-# fmt and spdlog: Debian has no static libraries of them, but the headers hold all there is to compile.
-# The definitions are those of the packages, for the shared libraries.
+# Debian ships no static libraries for fmt and spdlog, so build them from their headers. The compile
+# definitions match those of Debian's shared libraries.
 find_path(VXS_FMT_HEADERS fmt/format-inl.h REQUIRED)
 find_path(VXS_SPDLOG_HEADERS spdlog/spdlog-inl.h REQUIRED)
 add_library(vxs_fmt STATIC ${CMAKE_CURRENT_LIST_DIR}/linked_in/fmt.cc)
 target_compile_definitions(vxs_fmt PUBLIC FMT_SHARED)
 add_library(vxs_spdlog STATIC ${CMAKE_CURRENT_LIST_DIR}/linked_in/spdlog.cc)
-target_compile_options(vxs_spdlog PRIVATE -Og -g0)  # its speed matters to nobody, its size to the compiler
+# not performance-critical, so minimise the compile time
+target_compile_options(vxs_spdlog PRIVATE -Og -g0)
 target_compile_definitions(vxs_spdlog PUBLIC SPDLOG_SHARED_LIB SPDLOG_COMPILED_LIB SPDLOG_FMT_EXTERNAL)
 target_link_libraries(vxs_spdlog PUBLIC vxs_fmt Threads::Threads)
-# The fake Xen has them, too, a shared library below programs without sanitizers.
+# These are also linked into fakexen, a shared library that is preloaded into uninstrumented
+# programs.
 set_target_properties(vxs_fmt vxs_spdlog PROPERTIES POSITION_INDEPENDENT_CODE ON)
 target_compile_options(vxs_fmt PRIVATE -fno-sanitize=all)
 target_compile_options(vxs_spdlog PRIVATE -fno-sanitize=all)
 add_library(fmt::fmt ALIAS vxs_fmt)
 add_library(spdlog::spdlog ALIAS vxs_spdlog)
 
-# vxs_static(VARIABLE NAME PACKAGE): the path of libNAME.a.
+# vxs_static(VARIABLE NAME PACKAGE): sets VARIABLE to the path of libNAME.a, or fails with a hint to
+# install the Debian package PACKAGE.
 function(vxs_static variable name package)
   find_library(${variable} lib${name}.a)
   if(NOT ${variable})
-    message(FATAL_ERROR "lib${name}.a is missing: Debian has it in ${package}")
+    message(FATAL_ERROR "cannot find lib${name}.a: install the Debian package ${package}")
   endif()
 endfunction()
 vxs_static(VXS_LIBEVENT event_core libevent-dev)
@@ -40,13 +43,13 @@ set_target_properties(PkgConfig::libevent PROPERTIES INTERFACE_LINK_LIBRARIES "$
 add_library(vxs_http INTERFACE)
 target_link_libraries(vxs_http INTERFACE ${VXS_LIBEVENT_EXTRA} ${VXS_LIBEVENT})
 
-# Of OpenSSL the history uses the two hash functions alone, which need nothing else of it.
+# The history uses only two hash functions from OpenSSL, and they do not pull in the rest of it.
 add_library(vxs_hashes INTERFACE)
 target_link_libraries(vxs_hashes INTERFACE ${VXS_LIBCRYPTO})
 
-# libgit2 can also talk to servers, for which it wants libssh2, TLS, Kerberos and a parser of HTTP. Nobody
-# here does. So those parts of it are not started (--wrap gives libgit2 our function in the place of its
-# own), and what they would call ends the process.
+# libgit2's network transports depend on libssh2, TLS, Kerberos and an HTTP parser. This project
+# never uses them, so their initialisation is replaced with no-ops (--wrap), and the functions that
+# they would call are stubs that trap.
 execute_process(COMMAND ${CMAKE_NM} ${VXS_LIBGIT2} OUTPUT_VARIABLE symbols ERROR_QUIET
   COMMAND_ERROR_IS_FATAL ANY)
 string(REGEX MATCHALL " U (gss|libssh2|http|mbedtls_(ssl|x509|ctr_drbg|entropy))_[a-z0-9_]+" calls "${symbols}")
@@ -60,7 +63,8 @@ foreach(start mbedtls_stream transport_ssh transport_ssh_libssh2)
 endforeach()
 file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/linked_in/no_servers.c CONTENT "${code}")
 add_library(vxs_no_servers STATIC ${CMAKE_BINARY_DIR}/linked_in/no_servers.c)
-add_library(vxs_git2 STATIC IMPORTED)  # its own target, so that the linker sees what it needs behind it
+# A separate target, so that its dependencies follow it on the linker command line.
+add_library(vxs_git2 STATIC IMPORTED)
 set_target_properties(vxs_git2 PROPERTIES
   IMPORTED_LOCATION "${VXS_LIBGIT2}"
   INTERFACE_LINK_LIBRARIES "vxs_no_servers;${VXS_LIBPCRE2};${VXS_LIBMBEDCRYPTO};PkgConfig::zlib")

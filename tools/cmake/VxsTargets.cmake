@@ -1,22 +1,23 @@
-# Compile flags and small helpers shared by all folders.
+# Compiler flags and helper functions shared by all directories.
 
 add_library(vxs_flags INTERFACE)
 target_include_directories(vxs_flags INTERFACE ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 target_compile_options(vxs_flags INTERFACE
   -Wall -Wextra $<$<COMPILE_LANGUAGE:CXX>:-Wconversion> $<$<BOOL:${VXS_WERROR}>:-Werror>
   -fno-omit-frame-pointer -fstack-protector-strong
-  # The compiler inlines less in large units, and a unit is many files.
+  # GCC inlines less in large translation units, and unity builds make them large.
   $<$<CXX_COMPILER_ID:GNU>:--param=large-unit-insns=200000>
-  # It takes a fifth less time if it leaves the larger functions of templates where they are.
+  # Not inlining larger template functions reduces the compile time by 20%.
   $<$<CXX_COMPILER_ID:GNU>:--param=max-inline-insns-single=20>
-  # It collects its garbage from 1 GB on, instead of 128 MB.
+  # Start GCC's garbage collection at 1 GB instead of 128 MB.
   $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1000000>)
 target_link_libraries(vxs_flags INTERFACE fmt::fmt spdlog::spdlog)
 
-# vxs_unite(TARGET): its files are compiled as one, because most of a file's time goes into
-# headers. So a local name is there once in a target.
-# CMake's UNITY_BUILD names the files by absolute paths, with which ccache finds nothing of another checkout.
-option(VXS_UNITY "Compile several files as one. OFF: less to wait for after a change of one file" ON)
+# vxs_unite(TARGET): compiles the target's sources as one translation unit (a unity build), because
+# parsing headers dominates the compile time. File-local names must therefore be unique within a
+# target. CMake's UNITY_BUILD uses absolute paths, which prevents ccache from sharing results
+# between checkouts.
+option(VXS_UNITY "Use unity builds. Turn off for faster rebuilds after editing a single file" ON)
 function(vxs_unite name)
   get_target_property(sources ${name} SOURCES)
   set(united ${sources})
@@ -30,7 +31,8 @@ function(vxs_unite name)
   set(text "")
   foreach(file ${united})
     cmake_path(ABSOLUTE_PATH file NORMALIZE)
-    set_property(SOURCE ${unit} APPEND PROPERTY OBJECT_DEPENDS ${file})  # it may have to be generated
+    # The file may be generated.
+    set_property(SOURCE ${unit} APPEND PROPERTY OBJECT_DEPENDS ${file})
     get_source_file_property(generated ${file} GENERATED)
     if(generated)
       file(RELATIVE_PATH file ${CMAKE_BINARY_DIR} ${file})
@@ -44,32 +46,32 @@ function(vxs_unite name)
   set_target_properties(${name} PROPERTIES SOURCES "${sources}")
 endfunction()
 
-# Everything, dependencies' object code included, is instrumented alike.
+# Instrument all code in the same way, including dependencies that are built here.
 if(VXS_SANITIZE STREQUAL "address")
   add_compile_options(-fsanitize=address)
   add_link_options(-fsanitize=address,undefined)
   add_compile_definitions(VXS_ASAN=1)
 elseif(VXS_SANITIZE STREQUAL "thread")
   add_compile_options(-fsanitize=thread)
-  # Some tests have their own operator new, and clang's runtime another, which comes first.
+  # Some tests define operator new, as does clang's TSan runtime, which is linked first.
   add_link_options(-fsanitize=thread -Wl,-z,muldefs)
   add_compile_definitions(VXS_TSAN=1)
 elseif(NOT VXS_SANITIZE STREQUAL "")
-  message(FATAL_ERROR "VXS_SANITIZE is 'address', 'thread' or empty, not '${VXS_SANITIZE}'")
+  message(FATAL_ERROR "invalid VXS_SANITIZE '${VXS_SANITIZE}': expected 'address', 'thread' or empty")
 endif()
 
-# The tests' own code is compiled quickly rather than well.
-# GoogleTest's definition is part of the precompiled header, which fits only code that has it too.
-# Code that it does not fit takes six seconds more, which is worth a warning.
+# Test code is not optimised, to reduce the compile time. The precompiled header is built with
+# GTEST_HAS_PTHREAD and is valid only for code that defines it too. Warn if the header cannot be
+# used, because that adds six seconds per file.
 set(VXS_TEST_CODE_OPTIONS -O0 -DGTEST_HAS_PTHREAD=1 -Winvalid-pch -Wno-error=invalid-pch)
 
-# The counters the fuzzers steer by. Those of comparisons make every test in the same build half as
-# slow again; VXS_FUZZ=ON has them, VXS_FUZZ=light does without.
+# Coverage counters for VXS_FUZZ=light. They omit comparison tracing (which VXS_FUZZ=ON includes),
+# because it slows down every test in the same build by 50%.
 set(VXS_LIGHT_COUNTERS -fsanitize-coverage=inline-8bit-counters,indirect-calls,pc-table,stack-depth)
 
-# What the product's code alone gets: in that of the tests it would cost the compiler as much time as all
-# the rest together. Not "vptr": to see whether an object is there it opens a pipe, and without descriptors
-# it takes every object for a wild one and ends the process.
+# Instrumentation for product code only; applying it to the tests would double the compile time. The
+# vptr check is disabled because it opens a pipe to probe an address. When no file descriptors are
+# left, it considers every object invalid and aborts the process.
 if(VXS_FUZZ AND NOT VXS_FUZZ STREQUAL "light")
   set(VXS_PRODUCT_CODE_OPTIONS -fsanitize=fuzzer-no-link)
 endif()
@@ -77,21 +79,24 @@ if(VXS_SANITIZE STREQUAL "address")
   list(APPEND VXS_PRODUCT_CODE_OPTIONS -fsanitize=undefined -fno-sanitize=vptr -fno-sanitize-recover=undefined)
 endif()
 
-# Product code in which no request spends its time is optimised as little as makes sense. That saves g++ a
-# third of its time, and clang with sanitizers more. Packages have flags of their own, the same for all code.
+# Product code that is not on the request path (SELDOM) gets minimal optimisation. This reduces the
+# compile time by a third with g++, and by more with clang and sanitizers. Package builds use their
+# own flags for all code.
 set(VXS_SELDOM_CODE_OPTIONS ${VXS_PRODUCT_CODE_OPTIONS}
   $<IF:$<BOOL:${VXS_SANITIZE}>,-O0,$<$<CONFIG:RelWithDebInfo>:-Og>>)
 
-# The heaviest headers are parsed once for each kind of code: PRODUCT, SELDOM and TEST. g++ optimises a unit
-# as its precompiled header was, whatever the unit's own options say.
-set(CMAKE_PCH_WARN_INVALID OFF)  # a build with flags of its own parses for itself
-# libstdc++ silences false warnings about its strings by pragmas, which g++ forgets in a precompiled header.
+# The most expensive headers are precompiled for each kind of code: PRODUCT, SELDOM and TEST. g++
+# uses the optimisation level of the precompiled header, regardless of a file's own options.
+set(CMAKE_PCH_WARN_INVALID OFF)  # builds with custom flags parse the headers normally
+# libstdc++ uses pragmas to suppress false positives in std::string, but g++ drops them in a
+# precompiled header.
 target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds -Wno-stringop-overflow>)
-if(NOT VXS_UNITY)  # g++ gives this false warning only when it compiles single files
+if(NOT VXS_UNITY)  # this g++ false positive occurs only in non-unity builds
   target_compile_options(vxs_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overread>)
 endif()
 file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/pch/empty.cc CONTENT "")
-if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")  # CMake's options name the header too, by a path that ccache hashes
+# CMake's default options also pass the header's path, which would become part of the ccache hash.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)
 endif()
 function(vxs_precompile kind)
@@ -99,8 +104,9 @@ function(vxs_precompile kind)
   target_compile_options(vxs_pch_${kind} PRIVATE ${VXS_${kind}_CODE_OPTIONS})
   target_link_libraries(vxs_pch_${kind} PRIVATE vxs_flags)
   target_precompile_headers(vxs_pch_${kind} PRIVATE <tools/cmake/precompiled.hh> ${ARGN})
-  # ccache hashes this file in the place of clang's precompiled header, which has paths and times in it.
-  # The file can be empty, because clang names each header in there as a dependency of each unit.
+  # ccache hashes this file instead of clang's precompiled header, which contains paths and
+  # timestamps. The file can be empty, because clang lists every precompiled header as a dependency
+  # of each translation unit.
   if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     file(CONFIGURE OUTPUT CMakeFiles/vxs_pch_${kind}.dir/cmake_pch.hxx.pch.sum CONTENT "")
   endif()
@@ -116,14 +122,14 @@ function(vxs_compile_as kind name)
   target_compile_options(${name} PRIVATE ${VXS_${kind}_CODE_OPTIONS})
   target_precompile_headers(${name} REUSE_FROM vxs_pch_${kind})
   vxs_unite(${name})
-  # Programs that have code which is not optimised: see tests/support/strings.cc. Not fuzzers, because
-  # that file has no counters.
+  # Give executables that contain unoptimised code an optimised std::string
+  # (tests/support/strings.cc). Fuzzers are excluded, because that file has no coverage counters.
   get_target_property(type ${name} TYPE)
   if(type STREQUAL "EXECUTABLE" AND VXS_TESTS AND (kind STREQUAL "TEST" OR VXS_SANITIZE) AND NOT name MATCHES "^fuzz_")
     target_sources(${name} PRIVATE $<TARGET_OBJECTS:vxs_strings>)
   endif()
 endfunction()
-# Benchmarks are compiled as the product is, because their loops are measured too.
+# Benchmarks are compiled like product code, because their loops are part of the measurement.
 function(vxs_compile_by_folder name)
   file(RELATIVE_PATH folder ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
   if(folder MATCHES "^tests" AND NOT folder MATCHES "^tests/bench")
@@ -133,7 +139,8 @@ function(vxs_compile_by_folder name)
   endif()
 endfunction()
 
-# vxs_runs_seldom(TARGETS…): compiles them as SELDOM.
+# vxs_runs_seldom(TARGETS...): compiles targets that are not on the request path with minimal
+# optimisation.
 function(vxs_runs_seldom)
   foreach(name ${ARGN})
     target_compile_options(${name} PRIVATE ${VXS_SELDOM_CODE_OPTIONS})
@@ -141,8 +148,8 @@ function(vxs_runs_seldom)
   endforeach()
 endfunction()
 
-# vxs_library(NAME [OPTIMISED] SOURCES… LINK…): a static library with the project's flags.
-# OPTIMISED: tests spend their time in this code of theirs, so it is compiled as the product is.
+# vxs_library(NAME [OPTIMISED] SOURCES... LINK...): adds a static library with the project's flags.
+# OPTIMISED compiles a performance-critical test library like product code.
 function(vxs_library name)
   cmake_parse_arguments(A OPTIMISED "" "SOURCES;LINK" ${ARGN})
   add_library(${name} STATIC ${A_SOURCES})
@@ -154,7 +161,7 @@ function(vxs_library name)
   endif()
 endfunction()
 
-# vxs_executable(NAME SOURCES… LINK…)
+# vxs_executable(NAME SOURCES... LINK...): adds an executable with the project's flags.
 function(vxs_executable name)
   cmake_parse_arguments(A "" "" "SOURCES;LINK" ${ARGN})
   add_executable(${name} ${A_SOURCES})
@@ -162,11 +169,12 @@ function(vxs_executable name)
   vxs_compile_by_folder(${name})
 endfunction()
 
-# vxs_test(NAME SOURCES… LINK… [TIMEOUT s] [PARTS n] [LABELS …]): a Google Test
-# program, registered with ctest. VXS_BUILD_DIR and VXS_SOURCE_DIR tell it
-# where the binaries under test and the test data lie. TIMEOUT is what a machine
-# without other work may need; five times that is taken for a hang.
-# PARTS: its tests together take more than a minute, so they are dealt out to NAME/1 to NAME/n.
+# vxs_test(NAME SOURCES... LINK... [TIMEOUT s] [PARTS n] [LABELS ...]): adds a GoogleTest program
+# and registers it with ctest. VXS_BUILD_DIR and VXS_SOURCE_DIR in its environment locate the
+# binaries under test and the test data.
+#
+# TIMEOUT is the longest expected run time on an idle machine; ctest allows five times as long.
+# PARTS shards a program that takes more than a minute into the tests NAME/1 to NAME/n.
 function(vxs_test name)
   cmake_parse_arguments(A "" "TIMEOUT;PARTS" "SOURCES;LINK;LABELS" ${ARGN})
   if(NOT A_TIMEOUT)
@@ -186,7 +194,8 @@ function(vxs_test name)
     if(A_PARTS GREATER 1)
       math(EXPR index "${part} - 1")
       string(APPEND test /${part})
-      set(cost 50)  # seconds: ctest begins with the long tests, so that none runs alone at the end
+      # In seconds. ctest starts expensive tests first, so that they do not run alone at the end.
+      set(cost 50)
       list(APPEND environment GTEST_TOTAL_SHARDS=${A_PARTS} GTEST_SHARD_INDEX=${index})
     endif()
     add_test(NAME ${test} COMMAND ${name})
@@ -194,11 +203,11 @@ function(vxs_test name)
   endforeach()
 endfunction()
 
-# vxs_count_for_fuzzers(TARGET): it and our libraries below it get the fuzzers' counters. Other code does
-# without, because they cost time in the compiler and in each test.
+# vxs_count_for_fuzzers(TARGET): adds coverage counters to TARGET and to the project libraries that
+# it links. Other code is left uninstrumented to save compile time and test time.
 function(vxs_count_for_fuzzers name)
   get_target_property(options ${name} COMPILE_OPTIONS)
-  if(NOT options OR VXS_LIGHT_COUNTERS IN_LIST options)  # it has no code, or has them
+  if(NOT options OR VXS_LIGHT_COUNTERS IN_LIST options)  # no code, or already instrumented
     return()
   endif()
   target_compile_options(${name} PRIVATE ${VXS_LIGHT_COUNTERS})
@@ -209,7 +218,7 @@ function(vxs_count_for_fuzzers name)
   endforeach()
 endfunction()
 
-# vxs_fuzzer(NAME SOURCES… LINK…): a libFuzzer target, with VXS_FUZZ only.
+# vxs_fuzzer(NAME SOURCES... LINK...): adds a libFuzzer target if VXS_FUZZ is set.
 function(vxs_fuzzer name)
   cmake_parse_arguments(A "" "" "SOURCES;LINK" ${ARGN})
   if(NOT VXS_FUZZ)

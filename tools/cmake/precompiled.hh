@@ -1,5 +1,5 @@
-// The headers that most files include, parsed once for all of them (VxsTargets.cmake). Each file
-// still names what it needs: tools/tidy reads it without these.
+// Commonly used headers, precompiled by VxsTargets.cmake. Each source file must still include what
+// it uses, because tools/tidy runs without this header.
 #pragma once
 
 #include <fmt/format.h>
@@ -26,8 +26,8 @@
 
 #include <tl/expected.hpp>
 
-// linked_in/fmt.cc has it. Without this line fmt 9 compiles all of its formatting into each unit
-// that logs, which takes four seconds.
+// Instantiated in linked_in/fmt.cc. Without this declaration, fmt 9 compiles all of its formatting
+// code into every translation unit that logs, which takes four seconds each.
 #if FMT_VERSION < 100000
 extern template void fmt::detail::vformat_to<char>(fmt::detail::buffer<char>&, fmt::string_view,
                                                    fmt::format_args, fmt::detail::locale_ref);

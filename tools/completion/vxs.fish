@@ -1,4 +1,4 @@
-# fish completes vxs as bash does, because it asks bash's completion, which is installed with it.
+# Delegates to the bash completion script, which is installed alongside this file.
 set -g __vxs_bash (status dirname)/../../bash-completion/completions/vxs
 function __vxs_complete
     bash $__vxs_bash (commandline -opc) "$(commandline -ct)"

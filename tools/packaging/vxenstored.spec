@@ -1,21 +1,23 @@
-# `tools/package rpm` makes a package of it, from programs that are built already: `staged` has what
-# `cmake --install` puts on a host. It is for dom0 of Qubes OS, and for other hosts with RPM.
+# RPM for Qubes OS dom0 and other RPM-based hosts, built by `tools/package rpm`. It packages
+# prebuilt binaries: the `staged` directory holds the output of `cmake --install`.
 %global debug_package %{nil}
 Name: vxenstored
 Version: %{project_version}
 Release: 1
-Summary: Xenstore daemon with a history in Git
+Summary: Crash-safe Xenstore daemon with Git history
 License: Apache-2.0
 URL: https://vxenstored.example/
 Requires: /usr/bin/xenstore-read
 Recommends: git-core
 
 %description
-It takes the place of xenstored on a Xen host: same socket, same protocol, same clients. Every change is kept
-as a Git commit, and "vxs why web1" says why a virtual machine did not start.
+vxenstored is a drop-in replacement for xenstored, with the same socket,
+protocol and clients. It records every change as a Git commit, and its vxs
+tool uses that history to explain why a virtual machine failed to start.
 
-Nothing changes when the package is installed. The command vxenstored-enable makes the running host's daemon
-become this one, without a reboot, and vxenstored-disable goes back.
+Installing this package does not affect the running daemon. Run
+vxenstored-enable to switch to vxenstored without a reboot, and
+vxenstored-disable to switch back.
 
 %install
 cp -a %{staged}/. %{buildroot}
@@ -24,7 +26,8 @@ strip %{buildroot}/usr/bin/vxs %{buildroot}/usr/sbin/vxenstored %{buildroot}/usr
 find %{buildroot} ! -type d \( -path '*/man/*' -printf '/%%P*\n' -o -printf '/%%P\n' \) >files
 
 %preun
-# A daemon that cannot be changed now goes on until the next boot, with the programs that it holds open.
+# If the daemon cannot be replaced now, it keeps running until the next boot. It holds its binaries
+# open, so they can be removed.
 if [ "$1" = 0 ]; then
   vxenstored-disable || vxenstored-disable --next-boot || :
 fi

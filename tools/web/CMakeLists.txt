@@ -1,4 +1,4 @@
-# The page of `vxs web`. Its files are part of the program, as they are.
+# The web UI of `vxs web`. Its files are embedded in the binary unmodified.
 set(page
   app.js changes.js client.js conflicts.js hosts.js icon.svg index.html keys.js lanes.js life.js lives.js log.js
   preact.js route.js search.js style.css time.js tree.js writers.js)
@@ -31,5 +31,5 @@ ${rows}  };
 ")
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/assets.cc PROPERTIES OBJECT_DEPENDS "${files}")
 vxs_library(vxs_page SOURCES ${CMAKE_CURRENT_BINARY_DIR}/assets.cc)
-# ccache does not see the files that the assembler includes.
+# Bypass ccache, which does not track files included with .incbin.
 set_target_properties(vxs_page PROPERTIES CXX_COMPILER_LAUNCHER "")

@@ -1,4 +1,4 @@
-# What makes a program a daemon: directories, locks, pid file, socket, readiness.
+# Daemon process setup: directories, locks, pid file, listening socket and readiness notification.
 vxs_library(vxs_process
   SOURCES
     crash_record.cc replace_file.cc daemon_form.cc directories.cc elf_note.cc file_lock.cc heap.cc holder.cc instance.cc listen_socket.cc

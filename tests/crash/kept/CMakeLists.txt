@@ -1,4 +1,5 @@
-# Connections outlive the process: clients that check it, and what kills under them.
+# Tests that connections survive a daemon crash: self-checking clients, and a soak test that kills
+# the daemon while they run.
 vxs_library(vxs_kept_clients
   SOURCES board.cc client.cc conversation.cc crowd.cc judges.cc link.cc own_tree.cc pair_work.cc
           pauses.cc resources.cc ring_link.cc toolstack.cc watching.cc
@@ -7,11 +8,11 @@ vxs_library(vxs_kept_clients
 vxs_executable(kept_soak
   SOURCES crash_points.cc host.cc killer.cc main.cc options.cc point_plan.cc soak.cc standstill.cc
   LINK vxs_kept_clients CLI11::CLI11 Threads::Threads)
-# Where kill_soak is.
+# Put the binary next to kill_soak.
 set_target_properties(kept_soak PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/crash)
 add_dependencies(kept_soak vxenstored vxenstored-supervise fakexen)
 
-# Between supervisor and daemon: sets a crash point before the daemon's first instruction.
+# Runs between the supervisor and the daemon, and sets a crash point before the daemon starts.
 vxs_executable(crash_runner
   SOURCES crash_points.cc crash_runner.cc ${CMAKE_SOURCE_DIR}/daemon/app/own_note.cc
   LINK vxs_process vxs_journal)
@@ -28,13 +29,14 @@ vxs_kept_soak(kept_soak_guests_load --kills 0 --seconds 5 --supervisor off --cli
 vxs_kept_soak(kept_soak_guests --kills 30 --clients 8 --guests 8)
 vxs_kept_soak(kept_soak_guests_disk --kills 15 --clients 8 --guests 8 --durability disk --journal /tmp)
 vxs_kept_soak(kept_soak_process --kills 100 --guests 32)
-# The disk holds back replies, and what stands behind them: with it, a kill lost some.
+# With disk durability, replies and any output queued behind them are held until the sync completes.
+# This is a regression test: a kill used to lose some of that output.
 vxs_kept_soak(kept_soak_disk --kills 30 --durability disk --journal /tmp)
 vxs_kept_soak(kept_soak_volatile --kills 20 --preserve-connections off --supervisor off)
 
-# Every point of docs/internals/crash-points.md once, with either kind of journal. The slow disk also has the
-# daemon refuse live updates. `tests/long points` has them without guests and with a disk that is
-# always quick, too.
+# Crash once at every point in docs/internals/crash-points.md, with each kind of journal. The slow
+# disk also makes the daemon reject live updates. `tests/long crash-points` adds runs without guests
+# and without the slow disk.
 vxs_kept_soak(kept_soak_points --crash-points 1 --clients 8 --guests 8)
 vxs_kept_soak(kept_soak_points_disk
   --crash-points 1 --clients 8 --guests 8 --durability disk --journal /tmp --slow-disk)

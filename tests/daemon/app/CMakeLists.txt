@@ -34,7 +34,7 @@ vxs_test(daemon_second_start_test
   LINK vxs_test_support GTest::gmock TIMEOUT 240)
 add_dependencies(daemon_second_start_test fakexen vxenstored vxenstored-supervise)
 
-# Has mounts of its own; needs root.
+# Uses a mount namespace, and therefore requires root.
 vxs_test(daemon_host_test
   SOURCES no_state_test.cc xen_host_test.cc
   LINK vxs_test_support GTest::gmock TIMEOUT 240)

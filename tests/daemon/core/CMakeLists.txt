@@ -1,5 +1,4 @@
-# The dispatcher in-process: no sockets, a journal that fails as told, hands of the clock turned by
-# the test.
+# In-process tests of the dispatcher, with no sockets, a fault-injecting journal and a fake clock.
 vxs_test(daemon_core_test
   SOURCES guest_test.cc live_update_test.cc outbox_test.cc pins_test.cc
     safety_test.cc

@@ -1,4 +1,4 @@
-# The thread that turns the journal into Git history, on a journal of its own.
+# Tests the thread that converts the journal to Git history, using a standalone journal.
 vxs_test(daemon_history_test
   SOURCES history_deaths_test.cc history_thread_test.cc
   LINK vxs_history_thread vxs_journal vxs_history_test_support vxs_test_support TIMEOUT 120)
@@ -21,7 +21,7 @@ vxs_test(daemon_history_cost_test
   TIMEOUT 300)
 add_dependencies(daemon_history_cost_test vxenstored slow_disk)
 
-# VXS_BARS=1 asks for the bar itself; without it a change only has to come.
+# VXS_BARS=1 enforces the latency threshold. Otherwise, a change only has to appear eventually.
 vxs_test(daemon_history_visible_test
   SOURCES visible_test.cc
   LINK vxs_history_reader vxs_test_support

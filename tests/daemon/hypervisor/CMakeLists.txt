@@ -1,5 +1,5 @@
-# The fake library stands before the real ones in the order of symbol lookup; --no-as-needed keeps
-# it there though nothing before it on the command line asks for it.
+# The fake library precedes the real Xen libraries in the symbol lookup order. --no-as-needed keeps
+# it linked even though nothing before it on the command line references it.
 vxs_test(daemon_hypervisor_test
   SOURCES xen_hypervisor_test.cc
   LINK fakexen vxs_hypervisor vxs_test_support TIMEOUT 60)

@@ -1,5 +1,5 @@
-# Live update from one vxenstored to another: real programs under the supervisor, and the packaged
-# xenstore-control.
+# Live update from one vxenstored binary to another, using real processes under the supervisor and
+# the distribution's xenstore-control.
 vxs_executable(update_dummy
   SOURCES update_dummy.cc ${CMAKE_SOURCE_DIR}/daemon/app/own_note.cc
   LINK vxs_supervisor_client vxs_process vxs_journal)

@@ -1,9 +1,9 @@
-# The ring transport with the real dispatcher, over a hypervisor and guests in memory.
+# The ring transport with the real dispatcher, against an in-memory hypervisor and guests.
 vxs_test(daemon_rings_test
   SOURCES flow_test.cc hostile_test.cc ring_test.cc
   LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 120)
 
-# Rings in the session area, and daemons that die.
+# Ring state in the session area, across daemon crashes.
 vxs_test(daemon_kept_rings_test
   SOURCES host_ring_test.cc identity_test.cc kept_ring_test.cc saved_rings_test.cc session_test.cc
     slots_test.cc waiting_ring_test.cc
@@ -12,7 +12,7 @@ vxs_test(daemon_kept_rings_step_test
   SOURCES kept_step_test.cc
   LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 600 LABELS crash)
 
-# The rule for watch events, against a reference model.
+# Checks watch event delivery against a reference model.
 vxs_test(daemon_event_model_test
   SOURCES event_model_test.cc
   LINK vxs_transport vxs_session_area_support vxs_test_support TIMEOUT 300)

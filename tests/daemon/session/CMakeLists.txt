@@ -1,4 +1,5 @@
-# The session area: what a successor finds. kill_test kills 200 times, `tests/long rings` more often.
+# Tests the state that a restarted daemon finds in the session area. The kill test runs 200 kills;
+# `tests/long rings` runs more.
 vxs_library(vxs_session_area_support SOURCES support.cc LINK vxs_session_area)
 vxs_test(daemon_session_test
   SOURCES area_test.cc bytes_test.cc damage_test.cc model_test.cc slot_test.cc

@@ -1,5 +1,5 @@
-# The daemon's shell: configuration, becoming a daemon, logging. tiny_daemon is a program of the
-# shell alone, for what needs a process of its own.
+# Configuration, daemonisation and logging. tiny_daemon contains only these parts, for tests that
+# need a separate process.
 vxs_executable(tiny_daemon
   SOURCES tiny_daemon.cc
   LINK vxs_config vxs_process vxs_logging vxs_supervisor)

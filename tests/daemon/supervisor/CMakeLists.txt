@@ -13,7 +13,8 @@ vxs_test(supervisor_test
   LINK vxs_supervisor_channel vxs_test_support)
 add_dependencies(supervisor_test fake_daemon fakexen vxenstored vxenstored-supervise)
 
-# XCP-ng 8.3 has Linux 4.19: real daemons and their supervisors there, killed, stopped and adopted.
+# Tests killing, stopping and adopting real daemons and supervisors on a simulated Linux 4.19, the
+# kernel of XCP-ng 8.3.
 add_test(NAME supervisor_old_kernel COMMAND old_kernel $<TARGET_FILE:supervisor_test>
   --gtest_filter=Supervisor.KeepsConnections*:Supervisor.PassesSignalsOn:Supervisor.KillsADaemon*:SupervisorDeath.TheDaemon*:GuestsUnderSystemd.Nobody*:RealDaemonUnderSystemd.Clients*)
 set_tests_properties(supervisor_old_kernel PROPERTIES TIMEOUT 600

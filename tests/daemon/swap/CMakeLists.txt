@@ -1,4 +1,4 @@
-# The packaged C daemon becomes this build, and this build the C daemon.
+# Hot swap between the distribution's Xenstore daemons and this build.
 vxs_library(vxs_stock_host SOURCES stock_host.cc LINK vxs_test_support)
 
 vxs_test(swap_test

@@ -38,7 +38,7 @@ vxs_test(store_history_redact_test
   LINK vxs_history_reader vxs_history_test_support
   LABELS history)
 
-# Replaces fsync() to know which directories were synced.
+# Replaces fsync() to track which directories were synced.
 vxs_test(store_history_power_cut_test
   SOURCES history_power_cut_test.cc power_cut_env.cc
   LINK vxs_history_test_support vxs_journal_test_support

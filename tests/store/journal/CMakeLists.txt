@@ -1,4 +1,4 @@
-# The journal under test, with an Env that fails on purpose.
+# Test support for the journal, including a fault-injecting Env.
 vxs_library(vxs_journal_test_support OPTIMISED
   SOURCES ../fault_env.cc ../state_changes.cc workload.cc
   LINK vxs_journal)
@@ -37,7 +37,7 @@ vxs_test(store_keep_free_test
   SOURCES ../keep_free_test.cc
   LINK vxs_journal_test_support)
 
-# The real file systems: tmpfs and disk, with real kills.
+# Uses real file systems (tmpfs and disk) and kills real processes.
 vxs_test(store_journal_posix_test
   SOURCES journal_posix_test.cc
   LINK vxs_journal_test_support)

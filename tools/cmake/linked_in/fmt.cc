@@ -1,10 +1,10 @@
-// The library fmt, compiled from its headers (../VxsLinkedIn.cmake).
+// Builds the fmt library from its headers. See ../VxsLinkedIn.cmake.
 #include <fmt/format-inl.h>
 
 FMT_BEGIN_NAMESPACE
 namespace detail {
 
-// What the headers use and expect to be in the library.
+// Explicit instantiations that the headers expect the library to provide.
 template auto thousands_sep_impl<char>(locale_ref) -> thousands_sep_result<char>;
 template auto decimal_point_impl<char>(locale_ref) -> char;
 template auto locale_ref::get<std::locale>() const -> std::locale;

@@ -1,6 +1,6 @@
-// For static programs. Where the host's nsswitch.conf names a service that is not part of libc,
-// such as sss or systemd, libc would load a shared library of the host's own libc, and die of it.
-// So this file makes libc look up users, hosts and services with its own code.
+// Restricts a static binary to libc's built-in NSS services. If the host's nsswitch.conf lists
+// another service, such as sss or systemd, libc would otherwise load a shared library that was
+// built for the host's libc, and crash.
 #include <nss.h>
 
 #include <initializer_list>

@@ -1,5 +1,5 @@
-// The library spdlog, compiled from its headers (../VxsLinkedIn.cmake): an asynchronous logger to
-// standard error or syslog.
+// Builds the parts of spdlog that are needed for asynchronous logging to standard error or syslog
+// from its headers. See ../VxsLinkedIn.cmake.
 #include <spdlog/async.h>
 #include <spdlog/async_logger-inl.h>
 #include <spdlog/common-inl.h>
@@ -23,6 +23,6 @@
 template class spdlog::sinks::base_sink<std::mutex>;
 template class spdlog::sinks::stdout_sink_base<spdlog::details::console_mutex>;
 template class spdlog::sinks::stderr_sink<spdlog::details::console_mutex>;
-// The logger that is there before ours.
+// Needed by spdlog's default logger, which exists until the program installs its own.
 template class spdlog::sinks::ansicolor_sink<spdlog::details::console_mutex>;
 template class spdlog::sinks::ansicolor_stdout_sink<spdlog::details::console_mutex>;
