@@ -1,5 +1,5 @@
 // What a question costs, on a history of 20,000 changes here and of a million in its long form
-// (tests/long questions): a host that starts a VM now and then, while guests write.
+// (tests/long queries): a host that starts a VM now and then, while guests write.
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 

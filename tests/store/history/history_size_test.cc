@@ -267,7 +267,7 @@ TEST_F(HistorySizeTest, AHostThatTakesOverWithinAnEpochMakesTheSameCommits) {
   expect_whole();
 }
 
-/// `tests/long month` has ten times as many records.
+/// `tests/long retention` has ten times as many records.
 int ten_if_long() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; }
 
 // Days at 50 changes a second in 8 GB: as many epochs come and go in a day at a fortieth of the
