@@ -270,7 +270,7 @@ TEST_F(HistorySizeTest, FailoverWithinEpochProducesSameCommits) {
   expect_whole();
 }
 
-/// Scale factor for the number of records: 10 under `tests/long month`, otherwise 1.
+/// Scale factor for the number of records: 10 under `tests/long retention`, otherwise 1.
 int ten_if_long() { return std::getenv("VXS_WHOLE_MONTH") != nullptr ? 10 : 1; }
 
 // Models a host with 50 changes per second and an 8 GiB limit, at 1/40 of the change rate and
