@@ -15,7 +15,7 @@ add_dependencies(supervisor_test fake_daemon fakexen vxenstored vxenstored-super
 
 # XCP-ng 8.3 has Linux 4.19: real daemons and their supervisors there, killed, stopped and adopted.
 add_test(NAME supervisor_old_kernel COMMAND old_kernel $<TARGET_FILE:supervisor_test>
-  --gtest_filter=Supervisor.KeepsConnections*:Supervisor.PassesSignalsOn:Supervisor.KillsADaemon*:SupervisorDeath.TheDaemon*:GuestsUnderSystemd.Nobody*:RealDaemonUnderSystemd.Clients*)
+  --gtest_filter=Supervisor.KeepsConnections*:Supervisor.ForwardsSignals:Supervisor.KillsDaemon*:SupervisorCrash.DaemonRespawns*:GuestsUnderSystemd.ServiceRestart*:RealDaemonUnderSystemd.Clients*)
 set_tests_properties(supervisor_old_kernel PROPERTIES TIMEOUT 600
   ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR};VXS_SOURCE_DIR=${CMAKE_SOURCE_DIR}")
 add_dependencies(supervisor_test old_kernel)

@@ -1,4 +1,4 @@
-// The messages between supervisor and daemon.
+// Tests for the message channel between the supervisor and the daemon.
 #include <gtest/gtest.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
@@ -19,13 +19,13 @@ class ChannelTest : public ::testing::Test {
     here_ = Channel(std::move(pair->first));
     there_ = Channel(std::move(pair->second));
   }
-  static int none(const std::string&) { return -1; }
+  static int no_fd(const std::string&) { return -1; }
   Channel here_;
   Channel there_;
   Message message_;
 };
 
-TEST_F(ChannelTest, CarriesEverythingAMessageHas) {
+TEST_F(ChannelTest, RoundTripsAllMessageFields) {
   const process::Descriptor file(::memfd_create("file", MFD_CLOEXEC));
   ASSERT_EQ(::write(file.get(), "x", 1), 1);
   here_.queue(Message{.type = MessageType::kKeep,
@@ -45,23 +45,23 @@ TEST_F(ChannelTest, CarriesEverythingAMessageHas) {
   EXPECT_EQ(there_.receive(message_), Channel::Received::kNothing);
 }
 
-TEST_F(ChannelTest, DoesNotSendWhatWasReleasedWhileItWaited) {
+TEST_F(ChannelTest, SkipsQueuedMessageWhoseDescriptorWasReleased) {
   here_.queue(Message{.type = MessageType::kKept, .name = "gone"});
   here_.queue(Message{.type = MessageType::kStart, .value = 1});
-  EXPECT_FALSE(here_.send_pending(none));
+  EXPECT_FALSE(here_.send_pending(no_fd));
   ASSERT_EQ(there_.receive(message_), Channel::Received::kMessage);
   EXPECT_EQ(message_.type, MessageType::kStart);
 }
 
-TEST_F(ChannelTest, QueuesWhatTheSocketDoesNotTakeInOrder) {
+TEST_F(ChannelTest, QueuesMessagesInOrderWhenSocketIsFull) {
   constexpr std::uint64_t kMany = 5000;
   for (std::uint64_t i = 0; i < kMany; ++i) {
     here_.queue(Message{.type = MessageType::kAlive, .value = i});
   }
-  ASSERT_TRUE(here_.send_pending(none));
+  ASSERT_TRUE(here_.send_pending(no_fd));
   for (std::uint64_t i = 0; i < kMany; ++i) {
     if (there_.receive(message_) == Channel::Received::kNothing) {
-      (void)here_.send_pending(none);
+      (void)here_.send_pending(no_fd);
       ASSERT_EQ(there_.receive(message_), Channel::Received::kMessage);
     }
     ASSERT_EQ(message_.value, i);
@@ -69,21 +69,22 @@ TEST_F(ChannelTest, QueuesWhatTheSocketDoesNotTakeInOrder) {
   EXPECT_FALSE(here_.has_pending());
 }
 
-// The kernel reports the reset before what is queued.
-TEST_F(ChannelTest, ReadsWhatTheOtherEndSentBeforeItDiedWithSomethingUnread) {
+// If the peer closes its socket with unread data, the kernel reports ECONNRESET before it delivers
+// the messages that are still queued.
+TEST_F(ChannelTest, ReceivesPendingMessagesAfterConnectionReset) {
   here_.queue(Message{.type = MessageType::kStart});
-  (void)here_.send_pending(none);
+  (void)here_.send_pending(no_fd);
   there_.queue(Message{.type = MessageType::kRelease, .name = "last"});
-  (void)there_.send_pending(none);
+  (void)there_.send_pending(no_fd);
   there_ = Channel();
   here_.queue(Message{.type = MessageType::kStart});
-  EXPECT_FALSE(here_.send_pending(none));
+  EXPECT_FALSE(here_.send_pending(no_fd));
   ASSERT_EQ(here_.receive(message_), Channel::Received::kMessage);
   EXPECT_EQ(message_.name, "last");
   EXPECT_EQ(here_.receive(message_), Channel::Received::kClosed);
 }
 
-TEST_F(ChannelTest, SaysSoIfThereIsNoRoomForADescriptor) {
+TEST_F(ChannelTest, DeliversMessageWithoutDescriptorAtFdLimit) {
   const process::Descriptor file(::memfd_create("file", MFD_CLOEXEC));
   here_.queue(Message{.type = MessageType::kAccepted, .name = "client-1"});
   (void)here_.send_pending([&](const std::string&) { return file.get(); });
@@ -98,7 +99,7 @@ TEST_F(ChannelTest, SaysSoIfThereIsNoRoomForADescriptor) {
   EXPECT_FALSE(message_.fd);
 }
 
-TEST_F(ChannelTest, SkipsWhatALaterVersionAdds) {
+TEST_F(ChannelTest, IgnoresExtensionsFromNewerVersion) {
   struct {
     std::uint16_t version = kProtocolVersion + 1, type = 77, flags = 0, name_size = 3;
     std::uint64_t value = 8, more = 0;
@@ -110,7 +111,7 @@ TEST_F(ChannelTest, SkipsWhatALaterVersionAdds) {
   EXPECT_EQ(message_.name, "abc");
 }
 
-TEST_F(ChannelTest, TakesNothingThatIsNoMessage) {
+TEST_F(ChannelTest, RejectsMalformedMessages) {
   ASSERT_EQ(::send(here_.fd(), "short", 5, 0), 5);
   EXPECT_EQ(there_.receive(message_), Channel::Received::kStrange);
   here_.queue(Message{.type = MessageType::kKept, .name = "a:b"});
@@ -121,7 +122,7 @@ TEST_F(ChannelTest, TakesNothingThatIsNoMessage) {
   EXPECT_EQ(there_.receive(message_), Channel::Received::kStrange);
 }
 
-TEST(MessageNames, AreWhatSystemdTakes) {
+TEST(MessageNames, MustBeValidSystemdFdNames) {
   EXPECT_TRUE(is_valid_name("client-18446744073709551615"));
   EXPECT_TRUE(is_valid_name("wire-area.2_x"));
   for (const std::string name : {"", "a:b", "a b", "a\n", "a/b"}) {
@@ -130,7 +131,7 @@ TEST(MessageNames, AreWhatSystemdTakes) {
   EXPECT_FALSE(is_valid_name(std::string(kNameMax + 1, 'n')));
 }
 
-TEST(MessageNames, HaveTheNumberOfAClient) {
+TEST(MessageNames, EncodeClientNumber) {
   EXPECT_EQ(client_name(17), "client-17");
   EXPECT_EQ(client_number(client_name(~std::uint64_t{0})), ~std::uint64_t{0});
   for (const std::string name : {"", "listen", "client-", "client-x", "client-1x", "client--1",

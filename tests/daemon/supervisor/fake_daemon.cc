@@ -1,14 +1,19 @@
-// A daemon of a few requests for the supervisor's tests, and the example of Keeper's use.
+// A minimal daemon for the supervisor tests, which also serves as an example of how to use
+// supervisor::Client. It handles the requests in fake_request.hh.
 //
-//   fake_daemon SOCKET [WORDS THAT MEAN NOTHING]
+//   fake_daemon SOCKET [IGNORED_ARGUMENT...]
 //
-// A request is taken out of the socket after its answer was put in, so that a kill between the two
-// shows as a second answer and never as none. Environment: FAKE_STARTS=<file> gets a line at each
-// start; FAKE_FAIL=<file>: while that file is there, every start dies before it is ready: by exit
-// with the number in it, or by signal if it is negative; FAKE_HELD=<n>: the n-th daemon does not
-// get ready until there is a file <FAKE_STARTS>.go; FAKE_END=<ms> waits at the end, after STOPPING.
-// FAKE_DIE_TAKEN_OVER: the new program of a live update dies when it has taken over;
-// FAKE_TEST=<pid>: ends when that process has.
+// A request is removed from the socket only after its reply has been sent. If the daemon is killed
+// between the two steps, the client sees a duplicate reply instead of a missing one.
+//
+// Environment variables:
+// - FAKE_STARTS=<file>: append a line to the file at each start.
+// - FAKE_FAIL=<file>: while the file exists, fail before becoming ready. The file contains an exit
+//   code, or the negated number of a signal to raise.
+// - FAKE_HELD=<n>: on the nth start, do not become ready until <FAKE_STARTS>.go exists.
+// - FAKE_END=<ms>: sleep for this long between sending STOPPING and exiting.
+// - FAKE_DIE_TAKEN_OVER: as the new binary of a live update, crash just after taking over.
+// - FAKE_TEST=<pid>: exit when this process has exited.
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/mman.h>
@@ -137,7 +142,7 @@ class FakeDaemon {
     ::shutdown(client->fd.get(), SHUT_RDWR);
     supervisor_->release(name);
     client->read.disable();
-    gone_.push_back(std::move(client));  // its callback is still running
+    gone_.push_back(std::move(client));  // Its callback is still running.
   }
 
   void serve(const std::string& name) {
@@ -159,7 +164,8 @@ class FakeDaemon {
     (void)!::recv(fd, &packet, sizeof(packet), MSG_DONTWAIT);
   }
 
-  // With 3 for a file that lies beside the socket.
+  // Returns the renames for a handover plan. If `value` is 3, stages one file next to the
+  // FAKE_STARTS file; otherwise there are no renames.
   static std::vector<std::pair<std::string, std::string>> prepared(std::uint64_t value) {
     const char* const starts = std::getenv("FAKE_STARTS");
     if (value != 3 || starts == nullptr) return {};
@@ -190,7 +196,7 @@ class FakeDaemon {
     }
     if (packet.ask == Ask::kExit) ::_exit(static_cast<int>(packet.value));
     if (packet.ask == Ask::kDie) ::raise(static_cast<int>(packet.value));
-    // By then something of the supervisor's lies unread in the socket.
+    // Wait until a message from the supervisor is pending in the socket, unread.
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
     ::kill(supervisor_->supervisor_pid(), SIGSTOP);
     for (int i = 249; i >= 0; --i) keep_extra(packet.value + static_cast<std::uint64_t>(i));
@@ -308,7 +314,7 @@ int run(const char* path) {
   auto supervisor = supervisor::Client::adopt(inheritance);
   if (!supervisor || !*supervisor) {
     std::fprintf(stderr, "fake_daemon: %s\n",
-                 supervisor ? "there is no supervisor" : supervisor.error().text.c_str());
+                 supervisor ? "must be started by a supervisor" : supervisor.error().text.c_str());
     return EXIT_FAILURE;
   }
   misbehave_as_told(inheritance.starts);

@@ -1,42 +1,48 @@
-// What clients ask the fake daemon.
+// The protocol between test clients and the fake daemon (fake_daemon.cc).
 #pragma once
 
 #include <cstdint>
 
 namespace vxs::supervisor_test {
 
+/// Request types. `value` refers to Packet::value.
 enum class Ask : std::uint32_t {
-  kPing,         // answers value
-  kExit,         // ends with exit status value, no answer
-  kDie,          // dies of signal value, no answer
-  kFallSilent,   // sends no ALIVE from now on
-  kPid,          //
-  kDescriptors,  // how many are open
-  kSoftLimit,    // of RLIMIT_NOFILE
-  kQueueLimit,   // of RLIMIT_MSGQUEUE, soft
-  kOomScore,     // oom_score_adj
-  kStarts,       // as the supervisor counts them
-  kInherited,    // descriptors at the start
-  kPrevious,     // wait status of the daemon before
-  kSignals,      // how many of SIGHUP, SIGUSR1 and SIGUSR2 came
-  kKeep,         // keeps a memfd "extra" that holds value
-  kKeepAndDie,   // the same many times, to a supervisor it stops before, and dies; no answer
-  kExtra,        // what the inherited "extra" holds; 0: there is none
-  kRelease,      // releases "extra"
-  kConfigure,    // keeps a memfd as the configuration
-  kSupervisor,   // its pid
-  kDeaths,       // of supervisors it saw
-  kPending,      // 1 while something for the supervisor is queued
-  kExec,         // names another program, with value seconds for it, and goes on; answers 1 if well
-  kUpdate,  // names itself (1), which takes over at once, or a program that fails (0), and ends
-            // to make room for it; no answer
-  kWords,   // how many bytes its command line has
-  kHangUp,  // ends this connection, as a daemon does; no answer
-  kSwap,    // hands over to another program, that sleeps (1), is not there (0), or with an
-            // order that cannot be read (2); no answer
+  kPing,         // Returns `value`.
+  kExit,         // Exits with status `value`. No reply.
+  kDie,          // Raises signal `value`. No reply.
+  kFallSilent,   // Stops sending ALIVE heartbeats.
+  kPid,          // Returns the daemon's pid.
+  kDescriptors,  // Returns the number of open descriptors.
+  kSoftLimit,    // Returns the soft RLIMIT_NOFILE.
+  kQueueLimit,   // Returns the soft RLIMIT_MSGQUEUE.
+  kOomScore,     // Returns oom_score_adj.
+  kStarts,       // Returns the supervisor's count of daemon starts.
+  kInherited,    // Returns the number of descriptors inherited at start-up.
+  kPrevious,     // Returns the wait status of the previous daemon.
+  kSignals,      // Returns the number of SIGHUP, SIGUSR1 and SIGUSR2 signals received.
+  kKeep,         // Passes the supervisor a memfd named "extra" that contains `value`.
+  kKeepAndDie,   // Suspends the supervisor, repeats kKeep many times and crashes. No reply.
+  kExtra,        // Returns the contents of "extra", or 0 if it does not exist.
+  kRelease,      // Releases "extra".
+  kConfigure,    // Passes the supervisor a memfd as the configuration.
+  kSupervisor,   // Returns the supervisor's pid.
+  kDeaths,       // Returns the number of supervisor exits observed.
+  kPending,      // Returns 1 if messages for the supervisor are queued.
+  // Announces a live update with a timeout of `value` seconds, but keeps running. Returns 1 on
+  // success.
+  kExec,
+  // Starts a live update and exits. The new binary is the fake daemon itself, which takes over
+  // immediately (`value` 1), or a program that fails (0). No reply.
+  kUpdate,
+  kWords,   // Returns the total size of the command-line arguments in bytes.
+  kHangUp,  // Closes this connection from the daemon's side. No reply.
+  // Starts a hot swap and exits. The target does not exist (`value` 0), is a program that sleeps
+  // (1), or makes the handover plan invalid (2). 3 is like 0, but also stages a file and waits one
+  // second before exiting. No reply.
+  kSwap,
 };
 
-/// One request, and its answer: same ask, same sequence, the value asked for.
+/// A request or its reply. The reply repeats `op` and `sequence`, and has the result in `value`.
 struct Packet {
   Ask ask{};
   std::uint32_t sequence = 0;

@@ -1,4 +1,4 @@
-// The order to become another program, and becoming it.
+// Tests for serialising a handover plan and for executing it.
 #include "daemon/supervisor/hand_over.hh"
 
 #include <fcntl.h>
@@ -25,13 +25,13 @@ HandOver some_order() {
           .renames = {{"/a", "/b"}, {"/c", "/d"}}};
 }
 
-TEST(HandOverOrder, IsReadAsItWasWritten) {
+TEST(HandOverOrder, RoundTrips) {
   const auto file = write_hand_over(some_order());
   ASSERT_TRUE(file.has_value());
   EXPECT_EQ(read_hand_over(file->get()), some_order());
 }
 
-TEST(HandOverOrder, ACutOneIsNone) {
+TEST(HandOverOrder, RejectsTruncatedFile) {
   const auto file = write_hand_over(some_order());
   ASSERT_TRUE(file.has_value());
   off_t size = ::lseek(file->get(), 0, SEEK_END);
@@ -41,7 +41,7 @@ TEST(HandOverOrder, ACutOneIsNone) {
   }
 }
 
-TEST(HandOverOrder, AWordWithANulIsRefused) {
+TEST(HandOverOrder, RejectsEmbeddedNul) {
   HandOver order = some_order();
   order.file.push_back('\0');
   EXPECT_FALSE(write_hand_over(order).has_value());
@@ -49,7 +49,8 @@ TEST(HandOverOrder, AWordWithANulIsRefused) {
 
 class Becoming : public testing::Test {
  protected:
-  // In a child: `script` as the program, which is to say "good".
+  // Forks a child that executes `base_plan` with the shell command `script` as the program, and
+  // returns the child's exit code. `passed` is the descriptor named "it".
   int become_in_child(const std::string& script, const HandOver& more, int passed) {
     const pid_t pid = ::fork();
     if (pid == 0) {
@@ -70,7 +71,7 @@ class Becoming : public testing::Test {
   support::TempDir dir_;
 };
 
-TEST_F(Becoming, OnlyWhatIsNamedStaysOpenAndNothingOfOursIsSeen) {
+TEST_F(Becoming, PassesOnlyListedDescriptorsAndResetsProcessState) {
   const int passed = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   const int other = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
   ::setenv("VXENSTORED_FORM", "daemon", 1);
@@ -86,7 +87,7 @@ TEST_F(Becoming, OnlyWhatIsNamedStaysOpenAndNothingOfOursIsSeen) {
   ::close(other);
 }
 
-TEST_F(Becoming, FilesAreRenamedBefore) {
+TEST_F(Becoming, RenamesFilesBeforeExec) {
   const std::string from = dir_.path() + "/from";
   std::ofstream(from) << "x";
   const std::string script =
@@ -94,7 +95,7 @@ TEST_F(Becoming, FilesAreRenamedBefore) {
   EXPECT_EQ(become_in_child(script, {.renames = {{from, dir_.path() + "/to"}}}, -1), 42);
 }
 
-TEST_F(Becoming, AFailureLeavesEverythingAsItWas) {
+TEST_F(Becoming, FailureRestoresFilesAndDescriptorFlags) {
   const std::string from = dir_.path() + "/from";
   std::ofstream(from) << "x";
   const int passed = ::open("/dev/null", O_RDONLY | O_CLOEXEC | O_NONBLOCK);
@@ -110,7 +111,7 @@ TEST_F(Becoming, AFailureLeavesEverythingAsItWas) {
   ::close(passed);
 }
 
-TEST_F(Becoming, AnotherFileThanTheOneThatWasExaminedIsNotExecuted) {
+TEST_F(Becoming, RejectsFileReplacedAfterValidation) {
   const std::string file = dir_.path() + "/program";
   const auto identity = [&file] {
     struct stat status {};
@@ -127,7 +128,7 @@ TEST_F(Becoming, AnotherFileThanTheOneThatWasExaminedIsNotExecuted) {
   EXPECT_THAT(error.text, testing::HasSubstr("has changed since it was validated"));
 }
 
-TEST_F(Becoming, ADescriptorThatIsNotKeptIsAFailure) {
+TEST_F(Becoming, FailsOnUnknownDescriptor) {
   const auto error = become({.file = "/bin/true", .arguments = {"true"}, .descriptors = {"it"}},
                             [](const std::string&) { return -1; });
   EXPECT_THAT(error.text, testing::HasSubstr("cannot hand over descriptor"));

@@ -1,4 +1,5 @@
-// Many deaths: at random instants under load, and for what they leave behind.
+// Stress tests that kill the daemon many times, to check that no connection is lost under load and
+// that restarts leak no resources.
 #include <gtest/gtest.h>
 #include <signal.h>
 
@@ -24,7 +25,8 @@ int count_from(const char* variable, int otherwise) {
   return text ? std::atoi(text) : otherwise;
 }
 
-/// Clients of one thread: one that stays, and others that come, ask a little and go.
+/// Client load, shared by several threads. Each thread has one long-lived connection and repeatedly
+/// opens short-lived ones that send a few requests.
 struct Load {
   std::atomic<bool> stop{false};
   std::atomic<std::uint64_t> answers{0};
@@ -50,7 +52,7 @@ struct Load {
   }
 };
 
-TEST(Supervisor, LosesNoConnectionWhenTheDaemonIsKilledAtRandomInstants) {
+TEST(Supervisor, LosesNoConnectionWhenDaemonIsKilledAtRandomTimes) {
   const int kills = count_from("VXS_SUPERVISOR_KILLS", 200);
   Supervised supervised({.options = {"--backoff-max", "5"}});
   Client witness(supervised.socket());
@@ -64,7 +66,8 @@ TEST(Supervisor, LosesNoConnectionWhenTheDaemonIsKilledAtRandomInstants) {
   std::mt19937 random(20261122);
   pid_t killed = 0;
   for (int i = 0; i < kills; ++i) {
-    // Every second one has served somebody, the others are met anywhere in their start.
+    // Let every second daemon serve a request first. The others may be killed at any point during
+    // start-up.
     if (i % 2 == 0) {
       const std::uint64_t before = load.answers;
       EXPECT_TRUE(eventually([&] { return load.answers > before; })) << i;
@@ -85,7 +88,7 @@ TEST(Supervisor, LosesNoConnectionWhenTheDaemonIsKilledAtRandomInstants) {
   EXPECT_EQ(witness.ask(Ask::kPing, 2), 2U);
   EXPECT_EQ(witness.ask(Ask::kStarts), static_cast<std::uint64_t>(kills) + 1);
   EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == at_rest; }));
-  std::printf("%d kills, %llu answers, %llu connections\n", kills,
+  std::printf("%d kills, %llu replies, %llu connections\n", kills,
               static_cast<unsigned long long>(load.answers),
               static_cast<unsigned long long>(load.connections));
 }
@@ -103,7 +106,7 @@ std::size_t resident_kib(pid_t pid) {
   return 0;
 }
 
-TEST(Supervisor, LeaksNothingOverManyRestarts) {
+TEST(Supervisor, DoesNotLeakOverManyRestarts) {
   const int restarts = count_from("VXS_SUPERVISOR_RESTARTS", 200);
   Supervised supervised({.options = {"--backoff-max", "0"}});
   std::vector<std::unique_ptr<Client>> clients;
@@ -117,7 +120,8 @@ TEST(Supervisor, LeaksNothingOverManyRestarts) {
     return client.send(Ask::kDie, SIGKILL) && client.ask(Ask::kStarts) == ++starts;
   };
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(restart());
-  // The thread that writes the log maps a heap of its own for its first line.
+  // The logging thread maps its own heap when it writes its first line, so wait for that line
+  // before counting mappings.
   ASSERT_TRUE(supervised.says("kept); restarting"));
   const auto in_daemon = client.ask(Ask::kDescriptors);
   ASSERT_TRUE(in_daemon);
@@ -127,7 +131,7 @@ TEST(Supervisor, LeaksNothingOverManyRestarts) {
   for (int i = 0; i < restarts; ++i) ASSERT_TRUE(restart()) << i;
   EXPECT_EQ(client.ask(Ask::kDescriptors), in_daemon);
   EXPECT_EQ(descriptors_of(supervised.pid()), in_supervisor);
-#ifndef VXS_ASAN  // whose allocator keeps what was freed
+#ifndef VXS_ASAN  // The ASan allocator retains freed memory.
   EXPECT_EQ(mappings_of(supervised.pid()), mappings);
   EXPECT_LT(resident_kib(supervised.pid()),
             resident + 150 + static_cast<std::size_t>(restarts) / 2);

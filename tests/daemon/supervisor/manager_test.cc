@@ -1,4 +1,4 @@
-// The supervisor under systemd, which a datagram socket stands in for.
+// Tests for the supervisor under systemd, which is simulated by a datagram socket (FakeSystemd).
 #include <gmock/gmock.h>
 #include <signal.h>
 #include <sys/wait.h>
@@ -26,10 +26,11 @@ class SupervisorUnderSystemd : public ::testing::Test {
  protected:
   [[nodiscard]] Launch launch(std::map<std::string, std::string> env = {}) const {
     env.emplace("NOTIFY_SOCKET", systemd_.address());
-    env.emplace("VXENSTORED_MANAGED", "1");  // as systemd/vxenstored.service says
+    env.emplace("VXENSTORED_MANAGED", "1");  // As in systemd/vxenstored.service.
     return {.options = {}, .env = std::move(env), .command = {}, .passed = systemd_.passed()};
   }
-  /// Reads until the store holds so many.
+  /// Processes notifications until the descriptor store has `count` entries. Returns false on
+  /// timeout.
   bool store_has(std::size_t count) {
     return eventually([&] {
       (void)systemd_.read();
@@ -43,7 +44,7 @@ class SupervisorUnderSystemd : public ::testing::Test {
   FakeSystemd systemd_;
 };
 
-TEST_F(SupervisorUnderSystemd, I6_ReadyIsSaidOnce) {
+TEST_F(SupervisorUnderSystemd, I6_ReportsReadyOnce) {
   Supervised supervised(launch({{"FAKE_HELD", "1"}}));
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
   EXPECT_EQ(said("READY=1"), 0);
@@ -59,8 +60,9 @@ TEST_F(SupervisorUnderSystemd, I6_ReadyIsSaidOnce) {
   EXPECT_EQ(said("STOPPING=1"), 1);
 }
 
-// Its daemon says so by an end in order, and units that wait for the service go on.
-TEST_F(SupervisorUnderSystemd, I6_ReadyIsSaidWhereAnotherDaemonServesAlready) {
+// A daemon that finds another instance running exits with status 0. The supervisor must still
+// report readiness, so that dependent units can start.
+TEST_F(SupervisorUnderSystemd, I6_ReportsReadyIfAnotherDaemonIsAlreadyRunning) {
   Launch second = launch();
   second.command = {"/bin/true"};
   Supervised supervised(second);
@@ -68,7 +70,7 @@ TEST_F(SupervisorUnderSystemd, I6_ReadyIsSaidWhereAnotherDaemonServesAlready) {
   EXPECT_EQ(said("READY=1"), 1);
 }
 
-TEST_F(SupervisorUnderSystemd, StoresEachKeptDescriptorUnderANameOfItsOwn) {
+TEST_F(SupervisorUnderSystemd, StoresEachDescriptorUnderUniqueName) {
   Supervised supervised(launch());
   std::vector<std::unique_ptr<Client>> clients;
   for (int i = 0; i < 30; ++i) {
@@ -80,7 +82,8 @@ TEST_F(SupervisorUnderSystemd, StoresEachKeptDescriptorUnderANameOfItsOwn) {
   EXPECT_THAT(systemd_.store, Contains(Key("listen")));
   EXPECT_THAT(systemd_.store, Contains(Key("extra")));
   EXPECT_THAT(systemd_.store, Contains(Key(StartsWith("client-"))).Times(30));
-  // A restart of the daemon stores nothing twice; replacing removes first.
+  // A daemon restart must not store any descriptor twice, and a descriptor that is replaced must be
+  // removed from the store first.
   clients.front()->send(Ask::kDie, SIGKILL);
   ASSERT_TRUE(clients.front()->ask(Ask::kKeep, 18));
   clients.resize(10);
@@ -92,7 +95,7 @@ TEST_F(SupervisorUnderSystemd, StoresEachKeptDescriptorUnderANameOfItsOwn) {
   EXPECT_EQ(systemd_.unknown, 0U);
 }
 
-TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorItselfIsKilled) {
+TEST_F(SupervisorUnderSystemd, ClientsSurviveSupervisorKill) {
   auto supervised = std::make_unique<Supervised>(launch());
   Client client(supervised->socket());
   Client other(supervised->socket());
@@ -102,7 +105,8 @@ TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorItselfIsKilled) {
   for (int round = 0; round < 3; ++round) {
     supervised->signal(SIGKILL);
     ASSERT_TRUE(supervised->wait());
-    Client meanwhile(supervised->socket());  // waits in the queue of the stored socket
+    // This client waits in the backlog of the stored listening socket.
+    Client meanwhile(supervised->socket());
     supervised->start_again(launch());
     EXPECT_EQ(client.ask(Ask::kInherited), 4U);
     EXPECT_EQ(client.ask(Ask::kExtra), 99U);
@@ -118,7 +122,7 @@ TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorItselfIsKilled) {
   EXPECT_EQ(systemd_.unknown, 0U);
 }
 
-TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorIsKilledAtRandomInstants) {
+TEST_F(SupervisorUnderSystemd, ClientsSurviveSupervisorKillsAtRandomTimes) {
   auto supervised = std::make_unique<Supervised>(launch());
   std::vector<std::unique_ptr<Client>> clients;
   for (int i = 0; i < 4; ++i) {
@@ -150,7 +154,8 @@ TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorIsKilledAtRandomInst
   EXPECT_TRUE(store_has(5));
 }
 
-/// Makes the supervisor come by the point, by `client` or by the newcomer that it returns.
+/// Makes the supervisor reach the crash point `point`, either with a request from `client` or by
+/// opening a new connection. Returns the new connection, if any.
 std::unique_ptr<Client> lead_to(const std::string& point, Client& client,
                                 const std::string& socket) {
   if (point == "supervisor-accepting" || point == "supervisor-accepted" ||
@@ -172,7 +177,7 @@ std::unique_ptr<Client> lead_to(const std::string& point, Client& client,
   return nullptr;
 }
 
-TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorDiesAtEachNamedStep) {
+TEST_F(SupervisorUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
   auto supervised = std::make_unique<Supervised>(launch());
   std::vector<std::unique_ptr<Client>> clients;
   for (int i = 0; i < 4; ++i) {
@@ -186,7 +191,8 @@ TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorDiesAtEachNamedStep)
   ASSERT_GT(points.size(), 15U);
   for (const auto& point : points) {
     SCOPED_TRACE(point);
-    // All is told: what is not could only be lost.
+    // Wait until systemd has every descriptor, because the crash would lose any that it does not
+    // have yet.
     ASSERT_TRUE(store_has(clients.size() + 2));
     Client leads(supervised->socket());
     ASSERT_EQ(leads.ask(Ask::kPing, 2), 2U);
@@ -199,7 +205,8 @@ TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorDiesAtEachNamedStep)
     supervised->start_again(launch());
     for (const auto& client : clients) ASSERT_EQ(client->ask(Ask::kPing, 3), 3U);
     EXPECT_EQ(clients.front()->ask(Ask::kExtra), 7U);
-    // It alone knew of that one, but where it told before it did anything else.
+    // The new connection is lost with the supervisor, except at this point, where systemd has
+    // already received it.
     if (point == "manager-notified") {
       ASSERT_EQ(newcomer->ask(Ask::kPing, 4), 4U);
     }
@@ -211,7 +218,7 @@ TEST_F(SupervisorUnderSystemd, NobodyIsLostWhenTheSupervisorDiesAtEachNamedStep)
   EXPECT_EQ(systemd_.unknown, 0U);
 }
 
-TEST_F(SupervisorUnderSystemd, NamesAreNotGivenAgainByAnotherSupervisor) {
+TEST_F(SupervisorUnderSystemd, NewSupervisorDoesNotReuseDescriptorNames) {
   auto supervised = std::make_unique<Supervised>(launch());
   Client client(supervised->socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -226,8 +233,8 @@ TEST_F(SupervisorUnderSystemd, NamesAreNotGivenAgainByAnotherSupervisor) {
   EXPECT_NE(systemd_.store.begin()->first, used);
 }
 
-// The kernel's queue of a datagram socket is as short as ten messages.
-TEST_F(SupervisorUnderSystemd, ASystemdThatDoesNotReadStallsNobody) {
+// The kernel's queue for a datagram socket can be as short as ten messages.
+TEST_F(SupervisorUnderSystemd, UnresponsiveSystemdDoesNotStallClients) {
   Supervised supervised(launch());
   std::vector<std::unique_ptr<Client>> clients;
   for (int i = 0; i < 600; ++i) {
@@ -235,7 +242,7 @@ TEST_F(SupervisorUnderSystemd, ASystemdThatDoesNotReadStallsNobody) {
     ASSERT_EQ(clients.back()->ask(Ask::kPing, 1), 1U);
   }
   for (int i = 0; i < 300; ++i) clients.pop_back();
-  // Replaced and released before it was ever stored.
+  // Replace and release a descriptor before systemd has stored it.
   for (std::uint64_t i = 0; i < 10; ++i) ASSERT_TRUE(clients.front()->ask(Ask::kKeep, i));
   ASSERT_TRUE(clients.front()->ask(Ask::kRelease));
   ASSERT_TRUE(clients.front()->ask(Ask::kKeep, 10));
@@ -245,9 +252,10 @@ TEST_F(SupervisorUnderSystemd, ASystemdThatDoesNotReadStallsNobody) {
   EXPECT_EQ(systemd_.unknown, 0U);
 }
 
-// Who goes on for us keeps nothing at systemd, and a client's end would not be seen while another
-// copy of its socket is there. The store's removal came after what fitted into systemd's queue.
-TEST_F(SupervisorUnderSystemd, Bug_AHotSwapLeavesNothingInTheStoreOfASystemdThatIsBusy) {
+// C xenstored does not use the descriptor store, and a client would not see its connection close
+// while systemd holds a copy of the socket. The supervisor used to send only as many removals as
+// fitted into systemd's queue.
+TEST_F(SupervisorUnderSystemd, Bug_HotSwapEmptiesStoreWhenSystemdIsBusy) {
   Supervised supervised(launch());
   std::vector<std::unique_ptr<Client>> clients;
   for (int i = 0; i < 50; ++i) {
@@ -261,10 +269,10 @@ TEST_F(SupervisorUnderSystemd, Bug_AHotSwapLeavesNothingInTheStoreOfASystemdThat
   ASSERT_TRUE(eventually([&] { return said("WATCHDOG_USEC=0") == 1; }));
   EXPECT_EQ(systemd_.unknown, 0U);
   for (const auto& client : clients) ASSERT_TRUE(client->closed());
-  EXPECT_FALSE(supervised.wait(milliseconds(0)));  // it is the other program now
+  EXPECT_FALSE(supervised.wait(milliseconds(0)));  // The process is now running the new program.
 }
 
-TEST_F(SupervisorUnderSystemd, AHotSwapThatFailsStoresEverythingAgain) {
+TEST_F(SupervisorUnderSystemd, FailedHotSwapRepopulatesStore) {
   Supervised supervised(launch());
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -277,8 +285,9 @@ TEST_F(SupervisorUnderSystemd, AHotSwapThatFailsStoresEverythingAgain) {
   EXPECT_TRUE(store_has(3));
 }
 
-// Systemd was told not to watch the program that was to follow.
-TEST_F(SupervisorUnderSystemd, Bug_AHotSwapThatFailsLeavesTheWatchdogOff) {
+// The supervisor disables systemd's watchdog before a hot swap, and used to leave it disabled if
+// the swap failed.
+TEST_F(SupervisorUnderSystemd, Bug_FailedHotSwapReenablesWatchdog) {
   Supervised supervised(launch({{"WATCHDOG_USEC", "60000000"}}));
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -291,7 +300,7 @@ TEST_F(SupervisorUnderSystemd, Bug_AHotSwapThatFailsLeavesTheWatchdogOff) {
   EXPECT_EQ(said("WATCHDOG_USEC=0"), 1);
 }
 
-TEST_F(SupervisorUnderSystemd, TheWatchdogIsToldBySupervisorAndDaemonIsWatchedByIt) {
+TEST_F(SupervisorUnderSystemd, SendsWatchdogHeartbeatsAndMonitorsDaemon) {
   Supervised supervised(launch({{"WATCHDOG_USEC", "2000000"}}));
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -309,7 +318,7 @@ std::vector<std::string> environment(std::optional<std::uint64_t> pid) {
   return words;
 }
 
-TEST_F(SupervisorUnderSystemd, TheDaemonSeesNothingOfSystemd) {
+TEST_F(SupervisorUnderSystemd, HidesSystemdVariablesFromDaemon) {
   Supervised supervised(launch({{"WATCHDOG_USEC", "60000000"}}));
   Client client(supervised.socket());
   const auto pid = client.ask(Ask::kPid);
@@ -326,8 +335,9 @@ TEST_F(SupervisorUnderSystemd, TheDaemonSeesNothingOfSystemd) {
   }
 }
 
-// Systemd ends and restarts both: a second supervisor of the daemon's own would be one too many.
-TEST_F(SupervisorUnderSystemd, TheDaemonStartsNoSupervisor) {
+// systemd kills and restarts both processes, so a supervisor started by the daemon would be a
+// duplicate.
+TEST_F(SupervisorUnderSystemd, DaemonDoesNotRespawnSupervisor) {
   Supervised supervised(launch());
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kDeaths), 0U);
@@ -337,9 +347,10 @@ TEST_F(SupervisorUnderSystemd, TheDaemonStartsNoSupervisor) {
   EXPECT_EQ(client.ask(Ask::kSupervisor), static_cast<std::uint64_t>(supervised.pid()));
 }
 
-// Bug: any unit of Type=notify counted as ours. That of the distributions has no Restart= and no
-// store, so nobody accepted clients any more.
-TEST_F(SupervisorUnderSystemd, Bug_UnderAnotherUnitTheDaemonStartsAnotherSupervisor) {
+// Regression test: every Type=notify unit was treated as vxenstored.service. The distributions'
+// unit has neither Restart= nor a descriptor store, so new clients were no longer accepted after a
+// supervisor crash.
+TEST_F(SupervisorUnderSystemd, Bug_UnderAnotherUnitDaemonRespawnsSupervisor) {
   Supervised supervised(launch({{"VXENSTORED_MANAGED", ""}}));
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -354,7 +365,7 @@ TEST_F(SupervisorUnderSystemd, Bug_UnderAnotherUnitTheDaemonStartsAnotherSupervi
   ASSERT_EQ(later.ask(Ask::kPing, 2), 2U);
   later.send(Ask::kDie, SIGKILL);
   EXPECT_EQ(client.ask(Ask::kPing, 3), 3U);
-  // systemd would log each one that it has no room for.
+  // systemd would log a message for each descriptor that it cannot store.
   (void)systemd_.read();
   EXPECT_TRUE(systemd_.store.empty());
 }

@@ -1,4 +1,4 @@
-// vxenstored-supervise's command line, and its manual.
+// Tests for the command line of vxenstored-supervise and its man page.
 #include <gmock/gmock.h>
 
 #include <cstdlib>
@@ -23,7 +23,7 @@ tl::expected<CommandLine, UsageEnd> parse(std::vector<std::string> words) {
   return parse_command_line(static_cast<int>(words.size()), argv.data());
 }
 
-TEST(SuperviseOptions, EndAtTheCommand) {
+TEST(SuperviseOptions, ParsingStopsAtCommand) {
   const auto line = parse({"-b", "70", "--watchdog=80", "-s", "vxenstored", "-b", "1", "--help"});
   ASSERT_TRUE(line);
   EXPECT_EQ(line->options.backoff_max.count(), 70);
@@ -36,7 +36,7 @@ TEST(SuperviseOptions, EndAtTheCommand) {
   EXPECT_THAT(after_dashes->options.command, ElementsAre("-x"));
 }
 
-TEST(SuperviseOptions, SayWhatIsWrong) {
+TEST(SuperviseOptions, ReportsUsageErrors) {
   const auto text = [](std::vector<std::string> words) {
     const auto line = parse(std::move(words));
     EXPECT_TRUE(!line && line.error().exit_code == 2);
@@ -58,7 +58,7 @@ std::set<std::string> matches(const std::string& text, const std::string& patter
   return found;
 }
 
-TEST(SuperviseManual, OptionsAreThoseOfHelp) {
+TEST(SuperviseManual, ListsSameOptionsAsHelp) {
   const std::string help = parse({"--help"}).error().text;
   const char* source = std::getenv("VXS_SOURCE_DIR");
   std::ifstream stream(std::string(source ? source : ".") + "/tools/man/vxenstored-supervise.8");

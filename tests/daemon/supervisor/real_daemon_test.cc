@@ -1,5 +1,5 @@
-// The supervisor's own death under systemd, which a stand-in plays, with the real daemon below it:
-// what its clients asked is answered once, and in order (docs/explanation/durability.md).
+// Tests for supervisor crashes, re-exec and hot swaps with the real daemon under a simulated
+// systemd. Each request must receive exactly one reply, in order (docs/explanation/durability.md).
 #include <gmock/gmock.h>
 #include <linux/kcmp.h>
 #include <signal.h>
@@ -51,7 +51,7 @@ class RealDaemonUnderSystemd : public ::testing::Test {
         .passed = systemd_.passed()};
   }
   [[nodiscard]] std::string socket() const { return dir_.path() + "/socket"; }
-  // A client whose connection systemd has, too.
+  // Connects a client and makes sure that its connection is in systemd's descriptor store.
   std::unique_ptr<WireClient> client() {
     std::unique_ptr<WireClient> made;
     (void)systemd_.read();
@@ -63,10 +63,13 @@ class RealDaemonUnderSystemd : public ::testing::Test {
       return made != nullptr;
     }));
     EXPECT_EQ(made->call(support::kGetDomainPath, zstrings({"1"})).error(), "");
-    (void)systemd_.read();  // it has room, and was told before the daemon was
+    // The notification has already arrived, because systemd's queue was empty and the supervisor
+    // notifies systemd before the daemon.
+    (void)systemd_.read();
     return made;
   }
-  /// Makes the supervisor come by the point; requests that are under way then are answered later.
+  /// Makes the supervisor reach the crash point `point`. Does not wait for replies to the requests
+  /// that it sends.
   void lead_to(const std::string& point, WireClient& leads, std::unique_ptr<WireClient>& newcomer) {
     const auto control = [&](std::uint32_t id, std::initializer_list<std::string_view> words) {
       leads.send({.type = 0, .req_id = id, .tx_id = 0, .payload = zstrings(words)});
@@ -78,7 +81,7 @@ class RealDaemonUnderSystemd : public ::testing::Test {
         newcomer->send(
             {.type = support::kGetDomainPath, .req_id = 9, .tx_id = 0, .payload = zstrings({"9"})});
       } catch (const support::WireError&) {
-        EXPECT_NE(point, "manager-notified") << "it was nobody's any more";
+        EXPECT_NE(point, "manager-notified") << "the connection should be in systemd's store";
       }
     } else if (point == "supervisor-released") {
       leads = WireClient(socket());
@@ -97,7 +100,7 @@ class RealDaemonUnderSystemd : public ::testing::Test {
   std::unique_ptr<Supervised> supervised_;
 };
 
-TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamedStep) {
+TEST_F(RealDaemonUnderSystemd, ClientsSurviveEachSupervisorCrashPoint) {
   supervised_ = std::make_unique<Supervised>(launch());
   const auto one = client();
   const auto other = client();
@@ -106,7 +109,7 @@ TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamed
   auto points = points_of_supervisor(true);
   const auto others = points_of_supervisor(false);
   points.insert(points.end(), others.begin(), others.end());
-  // A new program that fails in its turn would be another test's (manager_test.cc).
+  // This point requires a failed live update, which manager_test.cc covers.
   std::erase(points, "supervisor-falling-back");
   std::uint32_t round = 0;
   for (const auto& point : points) {
@@ -116,7 +119,8 @@ TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamed
     const auto tx = static_cast<std::uint32_t>(
         std::stoul(one->call(support::kTransactionStart, zstrings({""})).payload));
     ASSERT_EQ(one->call(support::kWrite, zstrings({"/kept"}) + name, tx).error(), "");
-    // Otherwise the end of the last round's client could be the one thing that systemd is told.
+    // Wait until the previous round's clients have been removed from the store. Otherwise their
+    // removal could trigger the crash point.
     if (point == "manager-notified") {
       ASSERT_TRUE(eventually([&] {
         (void)systemd_.read();
@@ -138,13 +142,13 @@ TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamed
     EXPECT_EQ(one->call(support::kRead, zstrings({"/watched"})).payload, name);
     EXPECT_EQ(one->call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "");
     EXPECT_EQ(one->call(support::kRead, zstrings({"/kept"})).payload, name);
-    EXPECT_FALSE(one->receive(milliseconds(0)).has_value()) << "one reply too many";
-    // One comes for sure; it may come twice (D14).
+    EXPECT_FALSE(one->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
+    // The watch event is delivered at least once, and may be duplicated (D14).
     EXPECT_FALSE(other->drain().empty());
     if (point == "supervisor-exec-read" || point == "supervisor-trial-started" ||
         point == "supervisor-taken-over") {
       EXPECT_EQ(leads->reply().req_id, 1U);
-      EXPECT_EQ(leads->reply().req_id, 2U) << "the update is answered, and once";
+      EXPECT_EQ(leads->reply().req_id, 2U) << "expected exactly one reply to the update request";
       EXPECT_EQ(leads->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
     }
     if (point == "manager-notified") {
@@ -153,7 +157,7 @@ TEST_F(RealDaemonUnderSystemd, ClientsDoNotNoticeThatTheSupervisorDiesAtAnyNamed
   }
 }
 
-/// A package replaces the supervisor's program, and a live update follows.
+/// Simulates a package upgrade that replaces the supervisor binary and then runs a live update.
 class RenewalUnderSystemd : public RealDaemonUnderSystemd {
  protected:
   RenewalUnderSystemd() {
@@ -170,7 +174,8 @@ class RenewalUnderSystemd : public RealDaemonUnderSystemd {
     ASSERT_EQ(asks.call(0, zstrings({"live-update", "-f", program_})).error(), "");
     ASSERT_EQ(asks.call(0, zstrings({"live-update", "-s"})).error(), "");
   }
-  /// Returns when the supervisor is neither the old program nor the new one.
+  /// Starts a re-exec and pauses it in a wrapper script, after the old supervisor binary has
+  /// stopped and before the new one starts. finish_reexec() resumes it.
   void begin_renewal(WireClient& asks) {
     update_to("[ $1 != --version ] || exit 0\necho between\nuntil [ -e " + dir_.path() +
                   "/go ]; do sleep 0.01; done\nexec " + built_ + " \"$@\"\n",
@@ -178,7 +183,7 @@ class RenewalUnderSystemd : public RealDaemonUnderSystemd {
     ASSERT_TRUE(says("between"));
   }
   void end_renewal() const { std::ofstream(dir_.path() + "/go").flush(); }
-  /// The same as eventually(), while systemd reads.
+  /// Like eventually(), but also processes systemd notifications.
   bool comes(const std::function<bool()>& condition) {
     return eventually([&] {
       (void)systemd_.read();
@@ -193,7 +198,7 @@ class RenewalUnderSystemd : public RealDaemonUnderSystemd {
   const std::string installed_ = dir_.path() + "/vxenstored-supervise";
 };
 
-TEST_F(RenewalUnderSystemd, H7_TheStoreHasWhoStaysAndWhoComesButNotWhoLeftMeanwhile) {
+TEST_F(RenewalUnderSystemd, H7_StoreTracksConnectsAndDisconnectsAcrossReexec) {
   const auto stays = client();
   auto leaves = client();
   begin_renewal(*stays);
@@ -216,7 +221,7 @@ TEST_F(RenewalUnderSystemd, H7_TheStoreHasWhoStaysAndWhoComesButNotWhoLeftMeanwh
   EXPECT_EQ(read(*newcomer, "/a"), "1");
 }
 
-TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatDiesMeanwhileLosesNobody) {
+TEST_F(RenewalUnderSystemd, Bug_H7_ClientsSurviveDaemonCrashDuringReexec) {
   const auto stays = client();
   update_to(
       "[ $1 != --version ] || { read daemon _ </proc/$PPID/task/$PPID/children; kill -9 $daemon; "
@@ -229,8 +234,9 @@ TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatDiesMeanwhileLosesNobody) {
   EXPECT_EQ(read(*client(), "/a"), "1");
 }
 
-// The new supervisor ended, because it could not watch a daemon that a shell had waited for.
-TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatIsGoneWithoutATraceLosesNobody) {
+// Regression test: the new supervisor exited because it could not monitor a daemon that a shell had
+// already reaped.
+TEST_F(RenewalUnderSystemd, Bug_H7_ClientsSurviveDaemonReapedDuringReexec) {
   const auto stays = client();
   update_to(
       "[ $1 != --version ] || exit 0\nread daemon _ </proc/$$/task/$$/children\nkill -9 $daemon\n"
@@ -242,7 +248,7 @@ TEST_F(RenewalUnderSystemd, Bug_H7_ADaemonThatIsGoneWithoutATraceLosesNobody) {
   EXPECT_EQ(read(*client(), "/a"), "1");
 }
 
-TEST_F(RenewalUnderSystemd, H7_AProgramThatDoesNotRunIsNotTaken) {
+TEST_F(RenewalUnderSystemd, H7_RejectsBinaryThatFailsToRun) {
   update_to("exit 127\n", *client());
   EXPECT_TRUE(says("--version check failed; continuing with the current version"));
   EXPECT_EQ(write(*client(), "/a", "1"), "");
@@ -261,9 +267,9 @@ class GuestsUnderSystemd : public RealDaemonUnderSystemd {
   support::FakeMachine machine_;
 };
 
-// `systemctl restart`: systemd has all descriptors meanwhile, the session area's among them, and
-// the checkpoint has the rings, too.
-TEST_F(GuestsUnderSystemd, NobodyNoticesThatTheServiceIsStoppedAndStarted) {
+// Simulates `systemctl restart`. While the service is stopped, systemd holds all descriptors,
+// including the session area, and the checkpoint also contains the ring state.
+TEST_F(GuestsUnderSystemd, ServiceRestartIsTransparent) {
   supervised_ = std::make_unique<Supervised>(with_guests());
   const auto dom0 = client();
   machine_.create_domain(1);
@@ -288,17 +294,18 @@ TEST_F(GuestsUnderSystemd, NobodyNoticesThatTheServiceIsStoppedAndStarted) {
     EXPECT_EQ(guest.reply(kPatience).req_id, 70U);
     EXPECT_EQ(end(guest, tx), "");
     EXPECT_TRUE(read(guest, "half" + round) == most);
-    EXPECT_EQ(read(*dom0, "/local/domain/1/in" + round), "it") << "its connection is the same";
+    EXPECT_EQ(read(*dom0, "/local/domain/1/in" + round), "it") << "dom0 should still be connected";
   }
 }
 
-// Bug: each daemon kept listener and event channels anew, and meanwhile systemd did not have them.
-TEST_F(GuestsUnderSystemd, Bug_WhatADaemonIsGivenStaysInTheStore) {
+// Regression test: each new daemon passed the listening socket and the event channel device to the
+// supervisor again, which briefly removed them from systemd's store.
+TEST_F(GuestsUnderSystemd, Bug_InheritedDescriptorsStayInStore) {
   supervised_ = std::make_unique<Supervised>(with_guests());
   const auto dom0 = client();
   const auto is_listener = [](const std::string& name) { return name.starts_with("listen"); };
   ASSERT_EQ(std::count_if(systemd_.store.begin(), systemd_.store.end(),
-                          [&](const auto& one) { return is_listener(one.first); }),
+                          [&](const auto& entry) { return is_listener(entry.first); }),
             1);
   ASSERT_TRUE(systemd_.store.contains("evtchn"));
   systemd_.removed.clear();
@@ -308,13 +315,14 @@ TEST_F(GuestsUnderSystemd, Bug_WhatADaemonIsGivenStaysInTheStore) {
     (void)systemd_.read();
   }
   EXPECT_TRUE(std::none_of(systemd_.removed.begin(), systemd_.removed.end(), is_listener));
-  // A container may forbid to compare what is no socket.
+  // Comparing descriptors other than sockets requires kcmp(), which a container may forbid.
   if (::syscall(SYS_kcmp, ::getpid(), ::getpid(), KCMP_FILE, 0, 0) != 0) return;
   EXPECT_THAT(systemd_.removed, Not(Contains("evtchn")));
 }
 
-// The store has the socket that replaced the lost one, and no other, when systemd starts both anew.
-TEST_F(RealDaemonUnderSystemd, A1_ASocketThatWasBoundAgainIsTheOneInTheStore) {
+// After the daemon recreates a deleted socket, the store must contain only the new one, which is
+// then used when systemd restarts the service.
+TEST_F(RealDaemonUnderSystemd, A1_RecreatedSocketReplacesStoredOne) {
   supervised_ = std::make_unique<Supervised>(launch());
   const auto one = client();
   ASSERT_TRUE(std::filesystem::remove(socket()));
@@ -338,14 +346,14 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
  protected:
   void SetUp() override { supervised_ = std::make_unique<Supervised>(with_guests()); }
 
-  // Its path; `runs`: or it cannot be executed.
+  // Creates a hot swap target and returns its path. If `runnable` is false, exec fails for it.
   [[nodiscard]] std::string other_program(bool runs = true) const {
     std::string file = dir_.path() + (runs ? "/other" : "/garbage");
     std::ofstream out(file, std::ios::binary);
     runs ? void(out << std::ifstream("/bin/sleep", std::ios::binary).rdbuf())
          : void(out << "\x7f"
                        "ELF, or so it says");
-    out << "state_dump";  // what shows a program that takes the state
+    out << "state_dump";  // Marks a binary that accepts a state stream.
     out.close();
     std::filesystem::permissions(file, std::filesystem::perms::owner_all);
     return file;
@@ -356,14 +364,15 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
     leads.send({.type = 0, .req_id = 2, .tx_id = 0, .payload = zstrings({"live-update", "-s"})});
   }
 
-  // `live-update` to a program that is no vxenstored; the supervisor dies at the point.
+  // Requests a hot swap to a program other than vxenstored, crashes the supervisor at `point`, and
+  // restarts it.
   void die_in_swap(const std::string& point, WireClient& leads) {
     const std::string file = other_program(point != "supervisor-exec-failed");
     ASSERT_TRUE(supervised_->die_at(point));
     ask_for(file, leads);
     std::optional<int> status;
     ASSERT_TRUE(eventually([&] {
-      (void)systemd_.read();  // or it would wait for that
+      (void)systemd_.read();  // The supervisor blocks until systemd reads.
       status = supervised_->wait(milliseconds(1));
       return status.has_value();
     }));
@@ -373,7 +382,7 @@ class HotSwapUnderSystemd : public GuestsUnderSystemd {
   }
 };
 
-TEST_F(HotSwapUnderSystemd, NobodyIsLostWhenTheSupervisorDiesAtAStepOfAHotSwap) {
+TEST_F(HotSwapUnderSystemd, ClientsSurviveSupervisorCrashDuringHotSwap) {
   const auto one = client();
   ASSERT_EQ(one->call(support::kWatch, zstrings({"/w", "t"})).error(), "");
   ASSERT_EQ(one->drain().size(), 1U);
@@ -391,12 +400,13 @@ TEST_F(HotSwapUnderSystemd, NobodyIsLostWhenTheSupervisorDiesAtAStepOfAHotSwap) 
     EXPECT_EQ(leads->call(support::kGetDomainPath, zstrings({"2"})).error(), "");
     EXPECT_EQ(one->call(support::kRead, zstrings({"/w"})).payload, point);
     EXPECT_FALSE(one->drain().empty());
-    EXPECT_FALSE(one->receive(milliseconds(0)).has_value()) << "one reply too many";
+    EXPECT_FALSE(one->receive(milliseconds(0)).has_value()) << "unexpected extra reply";
   }
 }
 
-// The daemon has come to rest, and ends to be started again.
-TEST_F(HotSwapUnderSystemd, Bug_ADaemonWithoutSupervisorSaysThatTheServiceManagerStartsIt) {
+// The supervisor is killed after the daemon has quiesced, so the daemon must exit in order to be
+// restarted.
+TEST_F(HotSwapUnderSystemd, Bug_OrphanedDaemonLogsThatServiceManagerRestartsIt) {
   const auto one = client();
   ASSERT_EQ(one->call(support::kWrite, zstrings({"/w"}) + "1").error(), "");
   const auto leads = client();
@@ -422,8 +432,9 @@ TEST_F(HotSwapUnderSystemd, Bug_ADaemonWithoutSupervisorSaysThatTheServiceManage
   EXPECT_EQ(one->call(support::kRead, zstrings({"/w"})).payload, "1");
 }
 
-// Who is to become another program has let go of what the service manager has.
-TEST_F(HotSwapUnderSystemd, ConnectionsEndAndTheStateStaysWhenItHadLetGoOfThem) {
+// Just before it executes the new program, the supervisor clears systemd's descriptor store. A
+// crash after that step closes all connections, but the state is preserved.
+TEST_F(HotSwapUnderSystemd, CrashAfterClearingStoreClosesConnectionsButKeepsState) {
   for (const std::string point : {"supervisor-store-cleared", "supervisor-exec-prepared",
                                   "supervisor-exec-failed", "supervisor-renamed"}) {
     SCOPED_TRACE(point);

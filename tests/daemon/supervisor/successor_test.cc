@@ -1,4 +1,4 @@
-// The supervisor's own death where no service manager starts another.
+// Tests for supervisor crashes without a service manager, where the daemon starts a new supervisor.
 #include <gtest/gtest.h>
 #include <signal.h>
 
@@ -10,7 +10,7 @@
 namespace vxs::supervisor_test {
 namespace {
 
-TEST(SupervisorDeath, TheDaemonGoesOnAndStartsAnotherThatKeepsAll) {
+TEST(SupervisorDeath, DaemonRespawnsSupervisorWithAllDescriptors) {
   Supervised supervised;
   Client client(supervised.socket());
   Client idle(supervised.socket());
@@ -28,7 +28,7 @@ TEST(SupervisorDeath, TheDaemonGoesOnAndStartsAnotherThatKeepsAll) {
   };
   ASSERT_TRUE(has_changed(static_cast<std::uint64_t>(supervised.pid()))) << supervised.output();
   EXPECT_EQ(client.ask(Ask::kPid), daemon);
-  // It accepts, it keeps, and it restarts.
+  // The new supervisor accepts clients, holds the descriptors and restarts the daemon.
   Client later(supervised.socket());
   ASSERT_EQ(later.ask(Ask::kPing, 2), 2U);
   later.send(Ask::kDie, SIGKILL);
@@ -36,7 +36,7 @@ TEST(SupervisorDeath, TheDaemonGoesOnAndStartsAnotherThatKeepsAll) {
   EXPECT_EQ(idle.ask(Ask::kPing, 3), 3U);
   EXPECT_EQ(later.ask(Ask::kPing, 4), 4U);
   EXPECT_EQ(later.ask(Ask::kInherited), 5U);
-  // And its own death is survived like that of the first, as are those of the ones that follow.
+  // The daemon also survives crashes of the new supervisor and of each later one.
   for (std::uint64_t round = 0; round < 10; ++round) {
     const auto before = *second;
     ::kill(static_cast<pid_t>(before), SIGKILL);
@@ -47,7 +47,7 @@ TEST(SupervisorDeath, TheDaemonGoesOnAndStartsAnotherThatKeepsAll) {
   }
 }
 
-TEST(SupervisorDeath, NobodyIsLostAtAnyStepOfAServingSupervisor) {
+TEST(SupervisorDeath, ClientsSurviveEachCrashPointWhileServing) {
   auto points = points_of_supervisor(true);
   points.insert(points.end(), {"supervisor-keep-read", "supervisor-kept"});
   for (const auto& point : points) {
@@ -80,8 +80,9 @@ TEST(SupervisorDeath, NobodyIsLostAtAnyStepOfAServingSupervisor) {
   }
 }
 
-// Bug: words that do not fit a message were left out, and the next daemon started without them.
-TEST(SupervisorDeath, Bug_AWordThatIsTooLongForAMessageIsNotLeftOut) {
+// Regression test: arguments that did not fit in a message were dropped, and the next daemon was
+// started without them.
+TEST(SupervisorDeath, Bug_PreservesArgumentLongerThanOneMessage) {
   Launch launch;
   const std::string build = std::getenv("VXS_BUILD_DIR");
   const support::TempDir dir;
@@ -103,7 +104,7 @@ TEST(SupervisorDeath, Bug_AWordThatIsTooLongForAMessageIsNotLeftOut) {
   EXPECT_EQ(client.ask(Ask::kWords), words);
 }
 
-TEST(SupervisorDeath, AnOrderlyEndOfTheDaemonEndsTheOneItStarted) {
+TEST(SupervisorDeath, CleanDaemonShutdownStopsRespawnedSupervisor) {
   Supervised supervised;
   Client client(supervised.socket());
   const auto daemon = client.ask(Ask::kPid);

@@ -52,7 +52,8 @@ std::vector<pid_t> children_of(pid_t pid) {
   return result;
 }
 
-/// Between fork and exec; the test has no other thread then that could hold a lock.
+/// Sets up the forked child and executes the supervisor. The caller must ensure that no other
+/// thread holds a lock at the time of the fork.
 [[noreturn]] void become(const Launch& launch, std::vector<std::string> words,
                          const std::string& output) {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -60,7 +61,7 @@ std::vector<pid_t> children_of(pid_t pid) {
   ::dup2(out, STDOUT_FILENO);
   ::dup2(out, STDERR_FILENO);
   ::close(out);
-  // First out of the way, then to their places.
+  // Move the descriptors to high numbers first, so that dup2() cannot overwrite one of them.
   std::vector<int> moved;
   std::string names;
   for (const auto& [name, fd] : launch.passed) {
@@ -91,9 +92,9 @@ std::vector<pid_t> children_of(pid_t pid) {
 // --- Supervised --------------------------------------------------------------
 
 Supervised::Supervised(Launch launch) {
-  // What a killed supervisor leaves behind is ours to end then.
+  // Become the parent of processes orphaned by a killed supervisor, so that kill_all() finds them.
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
-  (void)process::raise_descriptor_limit();  // for many clients
+  (void)process::raise_descriptor_limit();  // Some tests open many connections.
   start(launch);
 }
 
@@ -123,9 +124,8 @@ void Supervised::start_again(Launch launch) {
 Supervised::~Supervised() { kill_all(); }
 
 void Supervised::kill_all() {
-  // The supervisor first, or it would start another daemon. Daemons that lost their supervisor are
-  // our children, and so are then the supervisors that they started. This process starts nothing
-  // else.
+  // Kill the supervisor first, or it would restart the daemon. Orphaned daemons become children of
+  // this process, and so do any supervisors that they started. This process has no other children.
   for (int round = 0; round < 1000; ++round) {
     if (pid_ > 0 && !status_) ::kill(pid_, SIGKILL);
     const auto orphans = children_of(::getpid());
@@ -227,25 +227,25 @@ Client::Client(const std::string& path) {
     fd_.reset(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
     return ::connect(fd_.get(), reinterpret_cast<const sockaddr*>(&address), sizeof(address)) == 0;
   });
-  if (!connected) throw std::runtime_error("nobody listens at " + path);
+  if (!connected) throw std::runtime_error("cannot connect to " + path);
   const timeval patience{.tv_sec = kPatience.count() / 1000, .tv_usec = 0};
   ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
 }
 
-bool Client::send(Ask ask, std::uint64_t value) {
-  const Packet packet{ask, ++sequence_, value};
+bool Client::send(Ask op, std::uint64_t value) {
+  const Packet packet{op, ++sequence_, value};
   return ::send(fd_.get(), &packet, sizeof(packet), MSG_NOSIGNAL) == sizeof(packet);
 }
 
-std::optional<std::uint64_t> Client::ask(Ask ask, std::uint64_t value) {
-  if (!send(ask, value)) return std::nullopt;
+std::optional<std::uint64_t> Client::ask(Ask op, std::uint64_t value) {
+  if (!send(op, value)) return std::nullopt;
   for (;;) {
     Packet packet;
     if (::recv(fd_.get(), &packet, sizeof(packet), MSG_WAITALL) != sizeof(packet)) {
       return std::nullopt;
     }
     if (packet.sequence == sequence_) return packet.value;
-    if (packet.sequence > sequence_) return std::nullopt;  // an answer to nothing
+    if (packet.sequence > sequence_) return std::nullopt;  // No such request was sent.
   }
 }
 

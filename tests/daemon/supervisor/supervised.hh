@@ -1,4 +1,5 @@
-// A supervisor with a fake daemon, its clients, and a fake systemd.
+// Test harness for the supervisor: a supervisor process, a client for the fake daemon, and a fake
+// systemd. None of the classes is thread-safe.
 #pragma once
 
 #include <sys/types.h>
@@ -21,17 +22,17 @@ using std::chrono::milliseconds;
 using support::eventually;
 using support::kPatience;
 
-/// How the supervisor is started.
+/// Options for starting the supervisor.
 struct Launch {
   std::vector<std::string> options{};
   std::map<std::string, std::string> env{};
-  std::vector<std::string> command{};          ///< empty: the fake daemon
-  std::map<std::string, int> passed{};         ///< LISTEN_FDS, by name; not owned
-  std::optional<unsigned long> descriptors{};  ///< RLIMIT_NOFILE, hard and soft
-  std::string program{};                       ///< of the supervisor; empty: the one that was built
+  std::vector<std::string> command{};          ///< Daemon command; the fake daemon if empty.
+  std::map<std::string, int> passed{};         ///< Passed by name as LISTEN_FDS. Not owned.
+  std::optional<unsigned long> descriptors{};  ///< Hard and soft RLIMIT_NOFILE.
+  std::string program{};                       ///< Supervisor binary; this build's if empty.
 };
 
-/// A supervisor and everything below it, killed in the destructor.
+/// Runs a supervisor and its daemon. The destructor kills all child processes of the test.
 class Supervised {
  public:
   explicit Supervised(Launch launch = {});
@@ -40,29 +41,33 @@ class Supervised {
   Supervised& operator=(const Supervised&) = delete;
 
   [[nodiscard]] pid_t pid() const { return pid_; }
-  /// Of the daemon, 0 while there is none.
+  /// Returns the daemon's pid, or 0 if no daemon is running.
   [[nodiscard]] pid_t daemon() const;
   [[nodiscard]] std::string socket() const { return dir_.path() + "/socket"; }
   [[nodiscard]] std::string dir() const { return dir_.path(); }
   [[nodiscard]] std::string output() const;
-  /// While it is set, starts of the daemon fail (fake_daemon.cc).
+  /// Makes each daemon start fail with exit code `number`, or with signal -`number` if it is
+  /// negative. nullopt lets starts succeed again. See FAKE_FAIL in fake_daemon.cc.
   void fail_with(std::optional<int> number) const;
-  /// The daemon that FAKE_HELD names gets ready (fake_daemon.cc).
+  /// Lets the daemon selected by FAKE_HELD become ready (see fake_daemon.cc).
   void let_go() const;
-  /// Waits until the log has `text`, because a thread of its own writes the log.
+  /// Waits until the log, which is written asynchronously, contains `text`. Returns false on
+  /// timeout.
   [[nodiscard]] bool says(const std::string& text) const;
-  /// Stops the supervisor (SIGSTOP) at a moment without a daemon, after at least `count` starts.
+  /// Suspends the supervisor with SIGSTOP while no daemon is running, after at least `count`
+  /// starts. Returns false on timeout.
   [[nodiscard]] bool stop_between_starts(std::size_t count) const;
-  /// How many daemons were started.
+  /// Returns the number of times that the fake daemon has started.
   [[nodiscard]] std::size_t starts() const;
 
   void signal(int number) const;
-  /// It dies of SIGTRAP when it comes by the point (docs/internals/crash-points.md) that has this name.
+  /// Arms a crash point (docs/internals/crash-points.md). The supervisor is terminated by SIGTRAP
+  /// when it reaches the point. Returns false if the point cannot be armed.
   [[nodiscard]] bool die_at(const std::string& point) const;
-  /// The wait status, once it ended.
+  /// Waits for the supervisor to exit and returns its wait status, or nullopt on timeout.
   std::optional<int> wait(milliseconds patience = kPatience);
-  /// A supervisor that goes on for one that was killed, with the same socket. As systemd does,
-  /// first ends what the old one left.
+  /// Starts a new supervisor with the same socket path. Like systemd, first kills any remaining
+  /// processes of the old one.
   void start_again(Launch launch);
 
  private:
@@ -73,19 +78,20 @@ class Supervised {
   std::optional<int> status_;
 };
 
-/// All points of the supervisor while a daemon serves, if `serving`; else all others but those of a
-/// hot swap.
+/// Returns the supervisor's crash points that are reached while a daemon is serving or, if
+/// `serving` is false, all of its other points except those of a hot swap.
 std::vector<std::string> points_of_supervisor(bool serving);
 
-/// One connection. All waiting ends with kPatience.
+/// A connection to the fake daemon. All blocking calls time out after kPatience.
 class Client {
  public:
   explicit Client(const std::string& path);
-  /// Nothing: the connection was closed, or nobody answered.
-  std::optional<std::uint64_t> ask(Ask ask, std::uint64_t value = 0);
-  /// Does not wait for an answer.
-  bool send(Ask ask, std::uint64_t value = 0);
-  /// True once the other end closes it.
+  /// Sends a request and returns the value in its reply. Returns nullopt if the connection is
+  /// closed or the request times out.
+  std::optional<std::uint64_t> ask(Ask op, std::uint64_t value = 0);
+  /// Sends a request without waiting for the reply.
+  bool send(Ask op, std::uint64_t value = 0);
+  /// Waits for the peer to close the connection. Returns false on timeout or if data arrives.
   [[nodiscard]] bool closed() const;
   [[nodiscard]] int fd() const { return fd_.get(); }
 
@@ -94,25 +100,27 @@ class Client {
   std::uint32_t sequence_ = 0;
 };
 
-/// The process's open descriptors.
+/// Returns the number of descriptors that the process has open.
 std::size_t descriptors_of(pid_t pid);
 
-/// systemd's end of NOTIFY_SOCKET: reads only when it is asked to.
+/// Simulates systemd's end of NOTIFY_SOCKET. Notifications are only processed by read().
 class FakeSystemd {
  public:
   FakeSystemd();
-  /// For the environment.
+  /// Returns the value for NOTIFY_SOCKET.
   [[nodiscard]] std::string address() const { return address_; }
-  /// Takes what came, up to `max` messages; returns how many.
+  /// Processes up to `max` pending notifications without blocking, and returns their number.
   std::size_t read(std::size_t max = 1'000'000);
-  /// States in order, without those of the store.
+  /// Notifications in order of arrival, excluding those for the descriptor store.
   std::vector<std::string> states;
-  /// The store, by name; a second descriptor of one name is counted in `collisions`.
+  /// The descriptor store, by name. An attempt to store a name twice increments `collisions`.
   std::map<std::string, process::Descriptor> store;
   std::size_t collisions = 0;
-  std::size_t polled = 0;   ///< stored without FDPOLL=0
-  std::size_t unknown = 0;  ///< removed but not there
+  std::size_t polled = 0;   ///< Number of descriptors stored without FDPOLL=0.
+  std::size_t unknown = 0;  ///< Number of removals of names that were not in the store.
+  /// Names for which removal was requested, in order.
   std::vector<std::string> removed;
+  /// Returns the stored descriptors for use as LaunchOptions::passed. The store still owns them.
   [[nodiscard]] std::map<std::string, int> passed() const;
 
  private:

@@ -1,4 +1,5 @@
-// The supervisor's resource limits: the daemon has them too, and they bound how many are served.
+// Tests for the supervisor's resource limits, which it propagates to the daemon and which bound the
+// number of clients.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/resource.h>
@@ -15,9 +16,9 @@ namespace {
 
 std::string oom_file(pid_t pid) { return "/proc/" + std::to_string(pid) + "/oom_score_adj"; }
 
-// launch-xenstore writes the score of the pid in the pid file, which is the supervisor's, when the
-// daemon runs already.
-TEST(Supervisor_I5, GivesItsLimitsToTheDaemonAlsoLater) {
+// launch-xenstore sets the OOM score after the daemon has started, and uses the pid in the pid
+// file, which is the supervisor's.
+TEST(Supervisor_I5, PropagatesInitialAndChangedLimitsToDaemon) {
   Supervised supervised;
   Client client(supervised.socket());
   rlimit own{};
@@ -37,8 +38,9 @@ TEST(Supervisor_I5, GivesItsLimitsToTheDaemonAlsoLater) {
   EXPECT_EQ(client.ask(Ask::kQueueLimit), 4096U);
 }
 
-/// In how many of twenty looks during a second it slept; one that spins never does, and how much
-/// CPU it gets for that is the machine's business.
+/// Samples the process state 20 times over one second, and returns how often the process was
+/// sleeping. A spinning process never sleeps. Unlike CPU time, this does not depend on the load on
+/// the machine.
 int looks_asleep(pid_t pid) {
   int asleep = 0;
   for (int i = 0; i < 20; ++i) {
@@ -51,11 +53,11 @@ int looks_asleep(pid_t pid) {
   return asleep;
 }
 
-TEST(Supervisor, AcceptsNoMoreThanThereAreDescriptorsForAndDoesNotSpin) {
+TEST(Supervisor, StopsAcceptingAtFdLimitWithoutSpinning) {
   Supervised supervised({.descriptors = 64});
   std::vector<std::unique_ptr<Client>> served;
   std::vector<std::unique_ptr<Client>> waiting;
-  // 64 less a reserve of a half, less the listener.
+  // Half of the 64 descriptors are reserved and one is the listening socket, which leaves 31.
   for (int i = 0; i < 31; ++i) {
     served.push_back(std::make_unique<Client>(supervised.socket()));
     ASSERT_EQ(served.back()->ask(Ask::kPing, 1), 1U) << i;
@@ -65,28 +67,29 @@ TEST(Supervisor, AcceptsNoMoreThanThereAreDescriptorsForAndDoesNotSpin) {
     ASSERT_TRUE(waiting.back()->send(Ask::kPing, 2));
   }
   EXPECT_GE(looks_asleep(supervised.pid()), 4);
-  served.back()->send(Ask::kDie, SIGKILL);  // also a restart has the room it needs
+  served.back()->send(Ask::kDie, SIGKILL);  // The reserve must suffice for a restart.
   for (auto& client : served) ASSERT_EQ(client->ask(Ask::kPing, 3), 3U);
   EXPECT_EQ(served.front()->ask(Ask::kStarts), 2U);
   served.resize(10);
   for (auto& client : waiting) ASSERT_EQ(client->ask(Ask::kPing, 4), 4U);
 }
 
-TEST(Supervisor, WaitsAWhileWhenAcceptFindsNoDescriptor) {
+TEST(Supervisor, BacksOffWhenAcceptRunsOutOfDescriptors) {
   Supervised supervised;
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   rlimit before{};
   ASSERT_EQ(::prlimit(supervised.pid(), RLIMIT_NOFILE, nullptr, &before), 0);
-  const rlimit few{8, before.rlim_max};  // fewer than it has
+  const rlimit few{8, before.rlim_max};  // Fewer than it already has open.
   ASSERT_EQ(::prlimit(supervised.pid(), RLIMIT_NOFILE, &few, nullptr), 0);
   Client waits(supervised.socket());
   ASSERT_TRUE(waits.send(Ask::kPing));
   EXPECT_GE(looks_asleep(supervised.pid()), 4);
   EXPECT_EQ(client.ask(Ask::kPing, 2), 2U);
   EXPECT_TRUE(supervised.says("cannot accept new clients"));
-  // The daemon is given the limit, too. It could not take the client with it, so it loses it first:
-  // until its own changes, the supervisor passes on no other.
+  // The low limit is propagated to the daemon, which then could not receive the waiting client's
+  // descriptor, so restore the daemon's limit first. The supervisor does not propagate the limit
+  // again until its own limit changes.
   ASSERT_TRUE(eventually([&] { return client.ask(Ask::kSoftLimit) == few.rlim_cur; }));
   ASSERT_EQ(::prlimit(supervised.daemon(), RLIMIT_NOFILE, &before, nullptr), 0);
   ASSERT_EQ(::prlimit(supervised.pid(), RLIMIT_NOFILE, &before, nullptr), 0);

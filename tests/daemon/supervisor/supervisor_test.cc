@@ -1,4 +1,4 @@
-// The supervisor with a daemon that dies, hangs, fails and ends.
+// Tests for how the supervisor handles a daemon that crashes, hangs, fails to start or shuts down.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -20,7 +20,7 @@ bool exited_with(std::optional<int> status, int code) {
   return status && WIFEXITED(*status) && WEXITSTATUS(*status) == code;
 }
 
-TEST(Supervisor, KeepsConnectionsOfADaemonThatIsKilled) {
+TEST(Supervisor, KeepsConnectionsWhenDaemonIsKilled) {
   Supervised supervised;
   Client before(supervised.socket());
   Client idle(supervised.socket());
@@ -37,13 +37,14 @@ TEST(Supervisor, KeepsConnectionsOfADaemonThatIsKilled) {
   EXPECT_EQ(idle.ask(Ask::kPrevious), static_cast<std::uint64_t>(SIGKILL));
 }
 
-TEST(Supervisor, IsWhoTheDaemonSaysItIs) {
+TEST(Supervisor, PidIsReportedByDaemonAndPeerCredentials) {
   Supervised supervised;
   Client client(supervised.socket());
   EXPECT_EQ(client.ask(Ask::kSupervisor), static_cast<std::uint64_t>(supervised.pid()));
   client.send(Ask::kDie, SIGSEGV);
   EXPECT_EQ(client.ask(Ask::kSupervisor), static_cast<std::uint64_t>(supervised.pid()));
-  // Also for the kernel: a second instance names the holder of the socket by this.
+  // SO_PEERCRED must also report the supervisor, because a second instance uses it to identify the
+  // owner of the socket.
   Client second(supervised.socket());
   ucred peer{};
   socklen_t size = sizeof(peer);
@@ -51,7 +52,7 @@ TEST(Supervisor, IsWhoTheDaemonSaysItIs) {
   EXPECT_EQ(peer.pid, supervised.pid());
 }
 
-TEST(Supervisor, ServesWhoConnectedWhileThereWasNoDaemon) {
+TEST(Supervisor, ServesClientsThatConnectedWhileDaemonWasDown) {
   Supervised supervised({.options = {"--backoff-max", "50"}});
   Client before(supervised.socket());
   ASSERT_EQ(before.ask(Ask::kPing, 1), 1U);
@@ -63,14 +64,14 @@ TEST(Supervisor, ServesWhoConnectedWhileThereWasNoDaemon) {
     meanwhile.push_back(std::make_unique<Client>(supervised.socket()));
     ASSERT_TRUE(meanwhile.back()->send(Ask::kPing, 0));
   }
-  // Accepted already: kept by the supervisor, with nobody to hand them to.
+  // The supervisor has already accepted the clients, although no daemon is running.
   EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) > 20; }));
   supervised.fail_with(std::nullopt);
   for (auto& client : meanwhile) EXPECT_EQ(client->ask(Ask::kPing, 5), 5U);
   EXPECT_EQ(before.ask(Ask::kPing, 6), 6U);
 }
 
-TEST(Supervisor, GivesAClosedConnectionUp) {
+TEST(Supervisor, ReleasesClosedConnection) {
   Supervised supervised;
   Client stays(supervised.socket());
   ASSERT_EQ(stays.ask(Ask::kPing, 1), 1U);
@@ -81,14 +82,14 @@ TEST(Supervisor, GivesAClosedConnectionUp) {
     EXPECT_EQ(descriptors_of(supervised.pid()), before + 1);
   }
   EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == before; }));
-  // Also where it is the daemon that hangs up: the supervisor's copy must not hold it open.
+  // If the daemon closes the connection, the supervisor's copy must not keep it open.
   Client ended(supervised.socket());
   ended.send(Ask::kHangUp);
   EXPECT_TRUE(ended.closed());
   EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == before; }));
 }
 
-TEST(Supervisor, KeepsWhatTheDaemonGaveItAtItsLastMoment) {
+TEST(Supervisor, KeepsDescriptorSentJustBeforeCrash) {
   Supervised supervised;
   Client client(supervised.socket());
   Client second(supervised.socket());
@@ -96,8 +97,8 @@ TEST(Supervisor, KeepsWhatTheDaemonGaveItAtItsLastMoment) {
   const auto pid = client.ask(Ask::kPid);
   ASSERT_TRUE(pid);
   client.send(Ask::kKeepAndDie, 4711);
-  // The daemon dies with this one's ACCEPTED unread, which the supervisor's socket reports as an
-  // error before what was sent.
+  // The daemon crashes without reading the ACCEPTED message for this client. The supervisor's
+  // socket then reports an error before it delivers the daemon's last messages.
   Client unread(supervised.socket());
   ASSERT_TRUE(eventually([&] { return descriptors_of(static_cast<pid_t>(*pid)) == 0; }));
   supervised.signal(SIGCONT);
@@ -105,12 +106,13 @@ TEST(Supervisor, KeepsWhatTheDaemonGaveItAtItsLastMoment) {
   EXPECT_EQ(unread.ask(Ask::kStarts), 2U);
 }
 
-TEST(Supervisor, ReplacesAndReleasesByName) {
+TEST(Supervisor, ReplacesAndReleasesDescriptorsByName) {
   Supervised supervised;
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   const auto without = descriptors_of(supervised.pid());
-  // The daemon answers when it has sent, which is before the supervisor has read.
+  // The daemon replies as soon as it has sent the descriptor, possibly before the supervisor has
+  // received it.
   ASSERT_TRUE(client.ask(Ask::kKeep, 1));
   EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) == without + 1; }));
   ASSERT_TRUE(client.ask(Ask::kKeep, 2));
@@ -123,8 +125,9 @@ TEST(Supervisor, ReplacesAndReleasesByName) {
   EXPECT_EQ(client.ask(Ask::kExtra), 0U);
 }
 
-// Neither waits for the other: what a socket does not take, some 270 messages, is queued.
-TEST(Supervisor, ThatIsStoppedDoesNotStallTheDaemon) {
+// Neither process blocks on the other. The socket holds about 270 messages, and the sender queues
+// the rest.
+TEST(Supervisor, DoesNotStallDaemonWhileSuspended) {
   Supervised supervised;
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -136,29 +139,29 @@ TEST(Supervisor, ThatIsStoppedDoesNotStallTheDaemon) {
   EXPECT_EQ(client.ask(Ask::kExtra), 1000U);
 }
 
-TEST(Supervisor, IsNotStalledByADaemonThatIsStopped) {
+TEST(Supervisor, IsNotStalledBySuspendedDaemon) {
   Supervised supervised;
   Client client(supervised.socket());
   const auto pid = client.ask(Ask::kPid);
   ASSERT_TRUE(pid);
   ::kill(static_cast<pid_t>(*pid), SIGSTOP);
   std::vector<std::unique_ptr<Client>> meanwhile;
-  for (int i = 0; i < 1500; ++i) {  // more than wait in the listening socket
+  for (int i = 0; i < 1500; ++i) {  // More than the listen backlog.
     meanwhile.push_back(std::make_unique<Client>(supervised.socket()));
     ASSERT_TRUE(meanwhile.back()->send(Ask::kPing));
   }
   EXPECT_TRUE(eventually([&] { return descriptors_of(supervised.pid()) > 1500; }));
   ::kill(static_cast<pid_t>(*pid), SIGCONT);
   for (auto& one : meanwhile) ASSERT_EQ(one->ask(Ask::kPing, 4), 4U);
-  // The same for all that the next one is sent at its start.
+  // Sending all descriptors to a restarted daemon also exceeds the socket's capacity.
   client.send(Ask::kDie, SIGKILL);
   for (auto& one : meanwhile) ASSERT_EQ(one->ask(Ask::kPing, 5), 5U);
   EXPECT_EQ(client.ask(Ask::kInherited), 1502U);
 }
 
-// --- ends --------------------------------------------------------------------
+// --- Shutdown ----------------------------------------------------------------
 
-TEST(Supervisor, EndsWithADaemonThatEndsInOrder) {
+TEST(Supervisor, ExitsWhenDaemonExitsCleanly) {
   Supervised supervised;
   Client client(supervised.socket());
   client.send(Ask::kExit, 0);
@@ -166,14 +169,14 @@ TEST(Supervisor, EndsWithADaemonThatEndsInOrder) {
   EXPECT_TRUE(client.closed());
 }
 
-TEST(Supervisor, RestartsADaemonThatExitsWithAnError) {
+TEST(Supervisor, RestartsDaemonThatExitsWithError) {
   Supervised supervised;
   Client client(supervised.socket());
   client.send(Ask::kExit, 3);
   EXPECT_EQ(client.ask(Ask::kPrevious), 3U << 8);
 }
 
-TEST(Supervisor, EndsWithTheCodeOfADaemonThatWasNeverReady) {
+TEST(Supervisor, ExitsWithStatusOfDaemonThatWasNeverReady) {
   support::TempDir dir;
   std::ofstream(dir.path() + "/fail") << 9;
   Supervised failing({.env = {{"FAKE_FAIL", dir.path() + "/fail"}}});
@@ -185,8 +188,8 @@ TEST(Supervisor, EndsWithTheCodeOfADaemonThatWasNeverReady) {
   EXPECT_TRUE(exited_with(dying.wait(), 128 + SIGKILL)) << dying.output();
 }
 
-// What is wrong with the disk is none of the program's doing: the next one serves reads at least.
-TEST(Supervisor, StartsADaemonAgainWhoseJournalFailedThoughNoneWasReady) {
+// A disk failure is not the binary's fault, and the next daemon can at least serve reads.
+TEST(Supervisor, RestartsAfterJournalFailureOnFirstStart) {
   support::TempDir dir;
   const std::string fail = dir.path() + "/fail";
   std::ofstream(fail) << supervisor::kJournalFailed;
@@ -197,7 +200,7 @@ TEST(Supervisor, StartsADaemonAgainWhoseJournalFailedThoughNoneWasReady) {
             unsigned{supervisor::kJournalFailed} << 8);
 }
 
-TEST(Supervisor, SaysWhyACommandCannotBeRun) {
+TEST(Supervisor, ReportsMissingCommand) {
   Supervised missing({.command = {"no-such-program-anywhere"}});
   EXPECT_TRUE(exited_with(missing.wait(), 1));
   EXPECT_NE(missing.output().find("cannot find no-such-program-anywhere in PATH"),
@@ -205,8 +208,8 @@ TEST(Supervisor, SaysWhyACommandCannotBeRun) {
       << missing.output();
 }
 
-TEST(Supervisor, PassesSignalsOn) {
-  (void)::signal(SIGHUP, SIG_DFL);  // whoever runs this under nohup
+TEST(Supervisor, ForwardsSignals) {
+  (void)::signal(SIGHUP, SIG_DFL);  // SIGHUP is ignored if the test runs under nohup.
   Supervised supervised;
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kSignals), 0U);
@@ -221,14 +224,14 @@ TEST(Supervisor, PassesSignalsOn) {
   EXPECT_EQ(supervised.starts(), 1U);
 }
 
-// Whoever would be started next may be able to save what guests have on their way.
-TEST(Supervisor, Bug_ADaemonThatWaitsToBeStartedAgainIsStartedToStop) {
+// The daemon is started once more, because it may be able to save the guests' in-flight data.
+TEST(Supervisor, Bug_SigtermDuringBackoffStartsDaemonForCleanShutdown) {
   Supervised supervised({.options = {"--backoff-max", "60000"}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   supervised.fail_with(1);
   client.send(Ask::kDie, SIGKILL);
-  // After the eighth failure there is a delay of more than half a second.
+  // After the eighth failure, the restart delay exceeds half a second.
   ASSERT_TRUE(supervised.stop_between_starts(8));
   const auto starts = supervised.starts();
   supervised.fail_with(std::nullopt);
@@ -238,7 +241,7 @@ TEST(Supervisor, Bug_ADaemonThatWaitsToBeStartedAgainIsStartedToStop) {
   EXPECT_EQ(supervised.starts(), starts + 1);
 }
 
-TEST(Supervisor, EndsAtSigtermWithTheCodeOfADaemonThatCannotStart) {
+TEST(Supervisor, SigtermExitsWithStatusOfDaemonThatCannotStart) {
   Supervised supervised({.options = {"--backoff-max", "60000"}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -249,8 +252,9 @@ TEST(Supervisor, EndsAtSigtermWithTheCodeOfADaemonThatCannotStart) {
   EXPECT_TRUE(exited_with(supervised.wait(), 1)) << supervised.output();
 }
 
-// Before it is ready the signal kills it, and with it what the last one left for guests.
-TEST(Supervisor, Bug_TheFirstDaemonIsReadyBeforeItStopsUnlessSomebodyInsists) {
+// SIGTERM would kill a daemon that is not ready yet, and lose the guest state that the previous
+// daemon saved.
+TEST(Supervisor, Bug_DefersShutdownUntilReadyOrSecondSigterm) {
   for (const bool insists : {false, true}) {
     Supervised supervised({.env = {{"FAKE_HELD", "1"}}});
     ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
@@ -258,14 +262,15 @@ TEST(Supervisor, Bug_TheFirstDaemonIsReadyBeforeItStopsUnlessSomebodyInsists) {
     ASSERT_TRUE(supervised.says("shutdown deferred until the daemon is ready"));
     EXPECT_FALSE(supervised.wait(milliseconds(400)));
     insists ? supervised.signal(SIGTERM) : supervised.let_go();
-    // A held daemon goes on by itself after kPatience.
+    // Use a shorter timeout, because a held daemon continues automatically after kPatience.
     EXPECT_TRUE(exited_with(supervised.wait(kPatience / 2), 0)) << supervised.output();
     EXPECT_EQ(supervised.starts(), 1U);
   }
 }
 
-// It ended as if another program were to follow, and none did.
-TEST(Supervisor, Bug_ADaemonThatIsToStopInAHotSwapIsStartedAgainToStop) {
+// Regression test: the daemon exited for the hot swap instead of shutting down, and the supervisor
+// then started neither the new program nor another daemon.
+TEST(Supervisor, Bug_SigtermDuringHotSwapRestartsDaemonForCleanShutdown) {
   Supervised supervised;
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -278,8 +283,8 @@ TEST(Supervisor, Bug_ADaemonThatIsToStopInAHotSwapIsStartedAgainToStop) {
   EXPECT_FALSE(std::filesystem::exists(prepared));
 }
 
-// Only a daemon can save what is kept for guests beyond the supervisor's own end.
-TEST(Supervisor, StartsAnotherForOneThatIsKilledWhileItStopsAndStopsThatOne) {
+// Only a daemon can save the guests' state so that it outlives the supervisor.
+TEST(Supervisor, RestartsDaemonKilledDuringShutdown) {
   Supervised supervised;
   Client client(supervised.socket());
   const auto pid = client.ask(Ask::kPid);
@@ -292,7 +297,7 @@ TEST(Supervisor, StartsAnotherForOneThatIsKilledWhileItStopsAndStopsThatOne) {
   EXPECT_EQ(supervised.starts(), 2U);
 }
 
-TEST(Supervisor, EndsWhenNoDaemonLivesLongEnoughToStop) {
+TEST(Supervisor, ExitsIfDaemonKeepsCrashingDuringShutdown) {
   Supervised supervised;
   Client client(supervised.socket());
   const auto pid = client.ask(Ask::kPid);
@@ -306,8 +311,8 @@ TEST(Supervisor, EndsWhenNoDaemonLivesLongEnoughToStop) {
   EXPECT_EQ(supervised.starts(), 4U);
 }
 
-// It died of the signal, which nobody had told it to expect yet.
-TEST(Supervisor, Bug_ARestartedDaemonStopsOnceItIsReady) {
+// Regression test: SIGTERM killed the restarted daemon before it had installed a handler.
+TEST(Supervisor, Bug_DefersShutdownUntilRestartedDaemonIsReady) {
   Supervised supervised({.env = {{"FAKE_HELD", "2"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -320,7 +325,7 @@ TEST(Supervisor, Bug_ARestartedDaemonStopsOnceItIsReady) {
   EXPECT_EQ(supervised.starts(), 2U);
 }
 
-TEST(Supervisor, Bug_ALiveUpdateIsWholeBeforeItStops) {
+TEST(Supervisor, Bug_DefersShutdownUntilLiveUpdateCompletes) {
   Supervised supervised({.env = {{"FAKE_HELD", "2"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -333,8 +338,9 @@ TEST(Supervisor, Bug_ALiveUpdateIsWholeBeforeItStops) {
   EXPECT_NE(supervised.output().find("took over"), std::string::npos) << supervised.output();
 }
 
-// The fake daemon says nothing of equal formats: the old program could not read what is there.
-TEST(Supervisor, H5_ANewProgramOfOtherFormatsIsStartedAgainOnceItTookOver) {
+// The fake daemon does not declare that both binaries use the same formats, so the old binary might
+// not be able to read the state and there is no rollback.
+TEST(Supervisor, H5_RestartsNewBinaryAfterTakeoverIfFormatsDiffer) {
   Supervised supervised({.env = {{"FAKE_DIE_TAKEN_OVER", "1"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -344,7 +350,7 @@ TEST(Supervisor, H5_ANewProgramOfOtherFormatsIsStartedAgainOnceItTookOver) {
   EXPECT_EQ(supervised.output().find("live update failed"), std::string::npos);
 }
 
-TEST(Supervisor, KeepsSighupFromADaemonThatIsNotReady) {
+TEST(Supervisor, DefersSighupUntilDaemonIsReady) {
   Supervised supervised({.env = {{"FAKE_HELD", "1"}}});
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 1; }));
   supervised.signal(SIGHUP);
@@ -352,12 +358,13 @@ TEST(Supervisor, KeepsSighupFromADaemonThatIsNotReady) {
   supervised.let_go();
   Client client(supervised.socket());
   EXPECT_EQ(client.ask(Ask::kStarts), 1U);
-  // It had read its configuration, perhaps, when that changed.
+  // The signal is delivered later, because the daemon may have read its configuration before the
+  // file changed.
   EXPECT_TRUE(eventually([&] { return client.ask(Ask::kSignals) == 1U; }));
 }
 
-// Else what an operator mended in the file would never be looked at.
-TEST(Supervisor, SighupForgetsAConfigurationThatNoDaemonStartsWith) {
+// Otherwise an administrator's fix to the configuration file would never be read.
+TEST(Supervisor, SighupDropsSavedConfigurationIfDaemonCannotStart) {
   Supervised supervised({.options = {"--backoff-max", "60000"}});
   Client client(supervised.socket());
   ASSERT_TRUE(client.ask(Ask::kConfigure));
@@ -368,30 +375,32 @@ TEST(Supervisor, SighupForgetsAConfigurationThatNoDaemonStartsWith) {
   client.send(Ask::kDie, SIGKILL);
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= 6; }));
   supervised.signal(SIGHUP);
-  // The daemon that is just starting may have the configuration yet. The second from now has not.
+  // A daemon that is starting right now may still inherit the configuration, so wait for two more
+  // starts.
   const auto before = supervised.starts();
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= before + 2; }));
   supervised.fail_with(std::nullopt);
   EXPECT_EQ(client.ask(Ask::kInherited), *with_it - 1);
 }
 
-// --- restarts ----------------------------------------------------------------
+// --- Restarts ----------------------------------------------------------------
 
-TEST(Supervisor, WaitsLongerAndLongerBetweenStartsThatFail) {
+TEST(Supervisor, BacksOffExponentiallyBetweenFailedStarts) {
   Supervised supervised({.options = {"--backoff-max", "400"}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   supervised.fail_with(1);
   const auto begin = std::chrono::steady_clock::now();
   client.send(Ask::kDie, SIGKILL);
-  // At 0, 10, 30, 70, 150, 310, 630 and every 400 ms from then on, or later on a busy machine.
+  // Starts occur at 0, 10, 30, 70, 150, 310 and 630 ms and then every 400 ms, or later on a busy
+  // machine.
   ASSERT_TRUE(eventually([&] { return supervised.starts() >= 11; }, milliseconds(20'000)));
   EXPECT_GE(std::chrono::steady_clock::now() - begin, milliseconds(1830));
   supervised.fail_with(std::nullopt);
   EXPECT_EQ(client.ask(Ask::kPing, 2), 2U);
 }
 
-TEST(Supervisor, RestartsTheBinaryItStarted) {
+TEST(Supervisor, RestartsOriginalBinaryAfterFileIsReplaced) {
   support::TempDir dir;
   const char* build = std::getenv("VXS_BUILD_DIR");
   const std::string copy = dir.path() + "/fake";
@@ -399,7 +408,7 @@ TEST(Supervisor, RestartsTheBinaryItStarted) {
   Supervised supervised({.command = {copy, dir.path() + "/socket"}});
   Client client(dir.path() + "/socket");
   ASSERT_EQ(client.ask(Ask::kStarts), 1U);
-  // As a package upgrade does: a new file of the same name.
+  // Replace the file by renaming a new one over it, as a package upgrade does.
   std::ofstream(copy + ".new") << "#!/bin/sh\nexit 0\n";
   std::filesystem::permissions(copy + ".new", std::filesystem::perms::owner_all);
   std::filesystem::rename(copy + ".new", copy);
@@ -407,12 +416,12 @@ TEST(Supervisor, RestartsTheBinaryItStarted) {
   EXPECT_EQ(client.ask(Ask::kStarts), 2U);
 }
 
-TEST(Supervisor, KillsADaemonThatFallsSilent) {
+TEST(Supervisor, KillsDaemonThatStopsSendingHeartbeats) {
   Supervised supervised({.options = {"--watchdog", "1500"}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
   std::this_thread::sleep_for(milliseconds(2500));
-  ASSERT_EQ(client.ask(Ask::kStarts), 1U);  // it says ALIVE, and so lives
+  ASSERT_EQ(client.ask(Ask::kStarts), 1U);  // Heartbeats have kept the watchdog from firing.
   ASSERT_TRUE(client.ask(Ask::kFallSilent));
   ASSERT_TRUE(eventually([&] { return supervised.starts() == 2; }));
   const auto status = client.ask(Ask::kPrevious);
@@ -420,8 +429,9 @@ TEST(Supervisor, KillsADaemonThatFallsSilent) {
   EXPECT_EQ(WTERMSIG(static_cast<int>(*status)), SIGABRT);
 }
 
-// It was killed in the middle of its last checkpoint, and nobody had what guests had on their way.
-TEST(Supervisor, Bug_ADaemonThatEndsMayBeSilentForLonger) {
+// Regression test: the watchdog killed the daemon during its final checkpoint, which lost the
+// guests' in-flight data.
+TEST(Supervisor, Bug_ExtendsWatchdogTimeoutDuringShutdown) {
   Supervised supervised({.options = {"--watchdog", "1500"}, .env = {{"FAKE_END", "2500"}}});
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kPing, 1), 1U);
@@ -432,7 +442,7 @@ TEST(Supervisor, Bug_ADaemonThatEndsMayBeSilentForLonger) {
       << supervised.output();
 }
 
-TEST(Supervisor, KillsADaemonThatIgnoresTheAbort) {
+TEST(Supervisor, KillsDaemonThatIgnoresSigabrt) {
   Supervised supervised({.options = {"--watchdog", "1500"}});
   Client client(supervised.socket());
   const auto pid = client.ask(Ask::kPid);
@@ -441,7 +451,7 @@ TEST(Supervisor, KillsADaemonThatIgnoresTheAbort) {
   EXPECT_EQ(client.ask(Ask::kPrevious), static_cast<std::uint64_t>(SIGKILL));
 }
 
-TEST(Supervisor, KillsARestartedDaemonThatDoesNotGetReady) {
+TEST(Supervisor, KillsRestartedDaemonAfterStartTimeout) {
   Supervised supervised({.options = {"--start-timeout", "3000"}});
   Client client(supervised.socket());
   const auto pid = client.ask(Ask::kPid);
@@ -453,9 +463,9 @@ TEST(Supervisor, KillsARestartedDaemonThatDoesNotGetReady) {
   EXPECT_EQ(client.ask(Ask::kPing, 3), 3U);
 }
 
-// A supervisor that was stopped for so long that the daemon gave its live update up: the program
-// was tried all the same, when the daemon died one day.
-TEST(Supervisor, Bug_ForgetsTheProgramOfADaemonThatGoesOn) {
+// Regression test: if the supervisor was suspended for so long that the daemon abandoned its live
+// update, the new binary was still started after the next daemon crash.
+TEST(Supervisor, Bug_DiscardsNewBinaryOfAbandonedUpdate) {
   Supervised supervised;
   Client client(supervised.socket());
   ASSERT_EQ(client.ask(Ask::kExec, 60), 1U);
@@ -466,8 +476,8 @@ TEST(Supervisor, Bug_ForgetsTheProgramOfADaemonThatGoesOn) {
   EXPECT_EQ(supervised.output().find("live update"), std::string::npos) << supervised.output();
 }
 
-// It ends with status 0, as one does that is not to be started again.
-TEST(Supervisor, Bug_ADaemonWhoseOrderToHandOverCannotBeReadIsStartedAgain) {
+// The daemon exits with status 0, which normally means that it must not be restarted.
+TEST(Supervisor, Bug_RestartsDaemonIfHandoverPlanIsInvalid) {
   Supervised supervised;
   Client client(supervised.socket());
   Client other(supervised.socket());

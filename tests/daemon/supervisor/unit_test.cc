@@ -1,5 +1,5 @@
-// systemd/vxenstored.service says what the supervisor counts on, and all units keep to their
-// sandbox.
+// Checks that systemd/vxenstored.service has the settings that the supervisor relies on, and that
+// all service units are sandboxed.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -54,7 +54,7 @@ class Unit : public ::testing::Test {
       if (line.starts_with('#') || equals == std::string::npos) continue;
       EXPECT_TRUE(
           settings_[section].emplace(line.substr(0, equals), line.substr(equals + 1)).second)
-          << line << " is there twice";
+          << line << " is a duplicate setting";
     }
   }
   [[nodiscard]] std::string service(const std::string& name) {
@@ -66,28 +66,28 @@ class Unit : public ::testing::Test {
   std::map<std::string, std::map<std::string, std::string>> settings_;
 };
 
-TEST_F(Unit, HasTheStoreAndTheRestartThatItPromises) {
+TEST_F(Unit, ConfiguresDescriptorStoreAndRestart) {
   EXPECT_EQ(service("Environment"), std::string(kManagedVariable) + "=1");
-  // All connections of the session area, and the few others.
+  // The store must hold every connection in the session area, plus a few other descriptors.
   EXPECT_GT(number("FileDescriptorStoreMax"), 8192);
   EXPECT_GE(number("LimitNOFILE"), number("FileDescriptorStoreMax"));
-  EXPECT_EQ(service("Restart"), "on-failure") << "an orderly end is one";
-  EXPECT_EQ(settings_["[Unit]"]["StartLimitIntervalSec"], "0") << "or it gives up";
-  // What is left of a dead supervisor is killed before the next one starts.
+  EXPECT_EQ(service("Restart"), "on-failure") << "a clean shutdown must not cause a restart";
+  EXPECT_EQ(settings_["[Unit]"]["StartLimitIntervalSec"], "0") << "systemd must keep retrying";
+  // The remaining processes of a crashed supervisor must be killed before the next one starts.
   EXPECT_EQ(service("KillMode"), "mixed");
 }
 
-TEST_F(Unit, ListensToTheSupervisorAndWatchesIt) {
+TEST_F(Unit, ConfiguresNotificationsAndWatchdog) {
   EXPECT_EQ(service("Type"), "notify");
   EXPECT_EQ(service("NotifyAccess"), "main");
-  EXPECT_GE(number("WatchdogSec"), 10) << "a busy machine is no hanging daemon";
+  EXPECT_GE(number("WatchdogSec"), 10) << "a busy machine must not trigger the watchdog";
   EXPECT_TRUE(service("ExecStart").starts_with("/usr/sbin/vxenstored-supervise -- "));
   EXPECT_NE(service("ExecStart").find(" --no-fork "), std::string::npos);
 }
 
-TEST_F(Unit, IsOneForSystemd) {
-  if (::access(kAnalyze.c_str(), X_OK) != 0) GTEST_SKIP() << "there is no systemd-analyze";
-  // It looks for the programs.
+TEST_F(Unit, PassesSystemdAnalyzeVerify) {
+  if (::access(kAnalyze.c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
+  // systemd-analyze checks that the executables exist, so substitute one that does.
   for (std::size_t at = 0; (at = text_.find("/usr/sbin/vxenstored", at)) != std::string::npos;) {
     text_.replace(at, text_.find_first_of(" \n", at) - at, "/bin/true");
   }
@@ -99,15 +99,16 @@ TEST_F(Unit, IsOneForSystemd) {
   EXPECT_EQ(analysis.output.find("vxenstored.service:"), std::string::npos) << analysis.output;
 }
 
-TEST(Units, AreExposedLittle) {
-  if (::access(kAnalyze.c_str(), X_OK) != 0) GTEST_SKIP() << "there is no systemd-analyze";
+TEST(Units, HaveLowSecurityExposure) {
+  if (::access(kAnalyze.c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
   std::size_t services = 0;
   for (const auto& unit : std::filesystem::directory_iterator(directory_of_units())) {
     if (unit.path().extension() != ".service") continue;
     ++services;
     const Analysis analysis = analyze(
         {"security", "--offline=true", "--no-pager", "--threshold=20", unit.path().string()});
-    EXPECT_TRUE(analysis.passed) << unit.path() << " has more than 2.0\n" << analysis.output;
+    EXPECT_TRUE(analysis.passed) << unit.path() << " has an exposure level above 2.0\n"
+                                 << analysis.output;
   }
   EXPECT_GE(services, 5U);
 }

@@ -1,4 +1,5 @@
-// Clients and a guest that are in the middle of something while a process of a hot swap dies.
+// Fixture for crashing a process during a hot swap, while socket clients and a guest have requests
+// and watch events in flight.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -42,7 +43,8 @@ inline pid_t parent_of(pid_t pid) {
   return 0;
 }
 
-// Returns when its descriptors are closed, whoever is to reap it. Signal 0: it ends by itself.
+// Sends `signal` and waits until the process has exited and its descriptors are closed. The process
+// need not be a child of the test. Signal 0 only waits.
 inline void kill_and_wait(pid_t pid, int signal = SIGKILL) {
   const auto pidfd = static_cast<int>(syscall(SYS_pidfd_open, pid, 0));
   ASSERT_GE(pidfd, 0);
@@ -81,7 +83,7 @@ class SwapCrashPoints : public SwapFixture {
     return kept::set_crash_point(pid, ours(), places(point));
   }
 
-  // Whom new clients see, and so the pid file names.
+  // Returns the pid that new clients see as their peer, which is also the one in the pid file.
   [[nodiscard]] pid_t known() const {
     const support::WireClient one = client();
     ucred peer{};
@@ -89,7 +91,8 @@ class SwapCrashPoints : public SwapFixture {
     EXPECT_EQ(::getsockopt(one.fd(), SOL_SOCKET, SO_PEERCRED, &peer, &size), 0);
     return peer.pid;
   }
-  // Below its supervisor, or above one that it started itself.
+  // Returns the daemon's pid. The daemon is the supervisor's child, or its parent if the daemon
+  // respawned the supervisor.
   [[nodiscard]] static pid_t daemon_of(pid_t supervisor) {
     const auto below = children_of(supervisor);
     return below.empty() ? parent_of(supervisor) : below.front();
@@ -101,7 +104,8 @@ class SwapCrashPoints : public SwapFixture {
     });
   }
 
-  // Everybody is in the middle of something.
+  // Starts a new round, which leaves a watch event unread, a socket request half sent and a guest
+  // request outstanding.
   void begin_something() {
     value_ = std::to_string(++round_);
     ASSERT_EQ(write(*writer_, "/kept", value_), "");
@@ -111,7 +115,8 @@ class SwapCrashPoints : public SwapFixture {
                               .tx_id = 0,
                               .payload = support::zstrings({"/half"}) + value_});
     half_ = std::make_unique<support::WireClient>(client());
-    // A client that only a supervisor knows of ends with it (docs/explanation/durability.md).
+    // Complete one request first, because a connection that has not reached the daemon is lost if
+    // the supervisor crashes (docs/explanation/durability.md).
     ASSERT_EQ(read(*half_, "/kept"), value_);
     half_->send_bytes(std::string_view(frame_).substr(0, 20));
     guest_->send({.type = support::kRead,
@@ -119,6 +124,7 @@ class SwapCrashPoints : public SwapFixture {
                   .tx_id = 0,
                   .payload = support::zstrings({"name"})});
   }
+  /// Completes the round and checks that no client has lost its connection, a reply or an event.
   void expect_all_go_on() {
     half_->send_bytes(std::string_view(frame_).substr(20));
     const auto completed = half_->reply(support::kPatience);
@@ -128,7 +134,7 @@ class SwapCrashPoints : public SwapFixture {
     EXPECT_EQ(read(*writer_, "/kept"), value_);
     EXPECT_EQ(write(*writer_, "/kept", value_ + "+"), "");
     const auto events = watcher_->drain();
-    EXPECT_THAT(events, testing::Not(testing::IsEmpty()));  // one may come twice (D14)
+    EXPECT_THAT(events, testing::Not(testing::IsEmpty()));  // May be duplicated (D14).
     EXPECT_THAT(events, testing::Each(support::Event{"/w/" + value_, "t"}));
     EXPECT_EQ(guest_->reply(support::kPatience).req_id, 2000 + round_);
     EXPECT_EQ(write(*guest_, "round", value_), "");
@@ -136,11 +142,12 @@ class SwapCrashPoints : public SwapFixture {
     support::WireClient late = client();
     EXPECT_EQ(read(late, "/kept"), value_ + "+");
     for (auto* one : {half_.get(), writer_.get(), &late}) {
-      EXPECT_FALSE(one->receive(std::chrono::milliseconds(0)).has_value()) << "one reply too many";
+      EXPECT_FALSE(one->receive(std::chrono::milliseconds(0)).has_value())
+          << "unexpected extra reply";
     }
   }
 
-  // `live-update -f FILE`, and -s, whose answer is not awaited.
+  // Runs `live-update -f FILE`, then sends `live-update -s` without waiting for the reply.
   static void ask_for(support::WireClient& requester, const std::string& file) {
     ASSERT_EQ(control(requester, {"-f", file}), "OK");
     requester.send({.type = support::kControl,
@@ -148,7 +155,7 @@ class SwapCrashPoints : public SwapFixture {
                     .tx_id = 0,
                     .payload = support::zstrings({"live-update", "-s"})});
   }
-  // Of -s, which has no other.
+  // Returns the reply to `live-update -s`, and checks that no duplicate follows.
   static std::string answer(support::WireClient& requester) {
     const auto reply = requester.reply(support::kPatience);
     EXPECT_EQ(reply.req_id, kUpdateId);
@@ -157,7 +164,8 @@ class SwapCrashPoints : public SwapFixture {
     while (text.ends_with('\0') || text.ends_with('\n')) text.pop_back();
     return text;
   }
-  // `there()` and `back()` with whatever supervisor there is.
+  // Like swap_to_vxenstored() and swap_to_stock(), but also works after the supervisor has been
+  // replaced.
   void swap_to(const std::string& file) {
     support::WireClient requester = client();
     ASSERT_EQ(live_update(requester, file), "OK");
@@ -165,14 +173,14 @@ class SwapCrashPoints : public SwapFixture {
     ASSERT_EQ(program_of(known()), file == stock_binary() ? file : ours());
   }
 
-  // --- where connections end ---------------------------------------------------
+  // --- Crashes that close all connections --------------------------------------
 
   void expect_all_end() {
     for (auto* one : {half_.get(), writer_.get()})
       EXPECT_TRUE(one->closed_by_peer(support::kPatience));
     ASSERT_TRUE(support::eventually([this] { return host().processes().empty(); }));
   }
-  // A daemon of ours that is started in `rundir`, as after a stop.
+  // Starts vxenstored in `rundir` and returns the value of /kept, or the error from reading it.
   [[nodiscard]] static std::string kept_in(const std::string& rundir) {
     std::filesystem::create_directories(rundir);
     support::Command command;
@@ -187,7 +195,7 @@ class SwapCrashPoints : public SwapFixture {
     EXPECT_TRUE(later.wait(support::kPatience).has_value());
     return found;
   }
-  // What `vxs import` makes of the stream that lies there.
+  // Imports state_dump with `vxs import` and returns the value of /kept in the result.
   [[nodiscard]] std::string kept_in_stream() const {
     const std::string rundir = dir() + "/imported";
     std::filesystem::create_directories(rundir);

@@ -1,5 +1,6 @@
-// A death at each step of a hot swap, in both directions (docs/internals/crash-points.md): clients and a
-// guest are in the middle of something, and docs/explanation/durability.md says what they may notice.
+// Crashes the daemon or the supervisor at each step of a hot swap, in both directions, while
+// clients and a guest have requests in flight. The crash points are listed in
+// docs/internals/crash-points.md, and the guarantees in docs/explanation/durability.md.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/wait.h>
@@ -31,9 +32,9 @@ const std::string kNoSession = "Not in live-update session.";
 const std::string kNotActivated = "Error activating new binary.";
 const std::string kSupervisorDied = "the supervisor exited during the hot swap";
 
-// --- back to the C daemon --------------------------------------------------------
+// --- Swap to C xenstored ---------------------------------------------------------
 
-TEST_F(SwapCrashPoints, H5_TheDaemonDiesAtEachStepOfGivingBack) {
+TEST_F(SwapCrashPoints, H5_DaemonCrashesAtEachHandoverStep) {
   there();
   const auto points = points_of(ListedPoint::When::kGiveBack);
   ASSERT_GT(points.size(), 8U);
@@ -56,14 +57,14 @@ TEST_F(SwapCrashPoints, H5_TheDaemonDiesAtEachStepOfGivingBack) {
     EXPECT_EQ(said, point == "swap-marker-stored" ? kNotActivated : kNoSession);
     EXPECT_EQ(program(), ours());
     ASSERT_EQ(children().size(), 1U);
-    EXPECT_NE(children().front(), daemon) << "it did not die";
+    EXPECT_NE(children().front(), daemon) << "the daemon did not crash";
     expect_all_go_on();
     if (HasFailure()) return;
   }
   swap_to(stock_binary());
 }
 
-TEST_F(SwapCrashPoints, H5_TheDaemonDiesWhileTheSupervisorIsBetweenTwoStepsOfGivingBack) {
+TEST_F(SwapCrashPoints, H5_DaemonIsKilledAtEachSupervisorHandoverStep) {
   there();
   for (const std::string point :
        {"supervisor-hold-read", "supervisor-held", "supervisor-hand-over-read"}) {
@@ -74,7 +75,7 @@ TEST_F(SwapCrashPoints, H5_TheDaemonDiesWhileTheSupervisorIsBetweenTwoStepsOfGiv
       Standstill still(pid(), ours(), places(point), Standstill::Who::kItself);
       ask_for(requester, stock_binary());
       ASSERT_TRUE(eventually([&] { return still.reached(); }));
-      // The order is sent: it may be gone already.
+      // The daemon may have exited already if it has sent the handover plan.
       for (const pid_t daemon : children()) (void)::kill(daemon, SIGKILL);
     }
     const bool handed_over = point == "supervisor-hand-over-read";
@@ -85,12 +86,12 @@ TEST_F(SwapCrashPoints, H5_TheDaemonDiesWhileTheSupervisorIsBetweenTwoStepsOfGiv
   }
 }
 
-// The numbers in the stream are those of the supervisor that was asked for them, and who follows it
-// has others; and a daemon that ends while nobody is there to start it again is the last one.
-TEST_F(SwapCrashPoints, Bug_TheSupervisorDiesWhileTheDaemonIsBetweenTwoStepsOfGivingBack) {
+// The descriptor numbers in the stream are only valid for the supervisor that supplied them, not
+// for its replacement. Also, the daemon must not exit while there is no supervisor to restart it.
+TEST_F(SwapCrashPoints, Bug_SupervisorIsKilledAtEachDaemonHandoverStep) {
   there();
   for (const auto& point : points_of(ListedPoint::When::kGiveBack)) {
-    if (point == "swap-hand-over-sent") continue;  // both are about to go
+    if (point == "swap-hand-over-sent") continue;  // Both are about to be replaced.
     SCOPED_TRACE(point);
     begin_something();
     const pid_t supervisor = known();
@@ -115,8 +116,9 @@ TEST_F(SwapCrashPoints, Bug_TheSupervisorDiesWhileTheDaemonIsBetweenTwoStepsOfGi
   swap_to(stock_binary());
 }
 
-// How the daemon ended is told to its parent only.
-TEST_F(SwapCrashPoints, Bug_ASupervisorThatADaemonStartedCanBecomeTheCDaemon) {
+// Only a parent can obtain the daemon's exit status, and a respawned supervisor is not the daemon's
+// parent.
+TEST_F(SwapCrashPoints, Bug_RespawnedSupervisorCanSwapToCXenstored) {
   there();
   begin_something();
   const pid_t first = known();
@@ -135,8 +137,9 @@ TEST_F(SwapCrashPoints, Bug_ASupervisorThatADaemonStartedCanBecomeTheCDaemon) {
   expect_all_go_on();
 }
 
-// The signal killed it, between a daemon that had ended and one that had not begun.
-TEST_F(SwapCrashPoints, Bug_AStopAtTheLastMomentOfGivingBackIsOneInOrder) {
+// Regression test: SIGTERM killed the supervisor after the old daemon had exited and before the new
+// one had started.
+TEST_F(SwapCrashPoints, Bug_SigtermJustBeforeExecShutsDownCleanly) {
   there();
   begin_something();
   WireClient requester = client();
@@ -154,13 +157,13 @@ TEST_F(SwapCrashPoints, Bug_AStopAtTheLastMomentOfGivingBackIsOneInOrder) {
   EXPECT_EQ(kept_in(dir()), value_);
 }
 
-// --- one that is the last --------------------------------------------------------
+// --- Supervisor crashes ----------------------------------------------------------
 
-// What is left when a supervisor died.
+// What survives a supervisor crash.
 enum class Left : std::uint8_t {
-  kAll,      // another one follows, and nobody notices
-  kJournal,  // connections end; who is started next serves the state
-  kStream,   // connections end; the state is in state_dump
+  kAll,      // A new supervisor takes over, and clients are unaffected.
+  kJournal,  // Connections are closed. The next start recovers the state.
+  kStream,   // Connections are closed. The state is in state_dump.
 };
 
 struct Death {
@@ -178,7 +181,7 @@ std::string name_of_point(const testing::TestParamInfo<Death>& info) {
 
 class SupervisorOfASwap : public SwapCrashPoints, public testing::WithParamInterface<Death> {
  protected:
-  // After its death.
+  // Waits for the supervisor to crash, and checks the outcome against the test parameter.
   void expect_what_is_left(WireClient& requester, const std::string& said, int signal = SIGTRAP) {
     const auto status = host().wait(kPatience);
     ASSERT_TRUE(status && WIFSIGNALED(*status));
@@ -201,7 +204,7 @@ class SupervisorOfASwap : public SwapCrashPoints, public testing::WithParamInter
 
 class SupervisorThatGivesBack : public SupervisorOfASwap {};
 
-TEST_P(SupervisorThatGivesBack, H5_DiesAtANamedStep) {
+TEST_P(SupervisorThatGivesBack, H5_CrashHasDocumentedOutcome) {
   there();
   begin_something();
   const std::string point = GetParam().point;
@@ -214,7 +217,7 @@ TEST_P(SupervisorThatGivesBack, H5_DiesAtANamedStep) {
   }
   WireClient requester = client();
   if (point == "supervisor-hand-over-read") {
-    // The daemon would start another one, if it saw that before its own end.
+    // Kill the supervisor only after the daemon has exited. Otherwise the daemon would respawn it.
     const pid_t daemon = children().front();
     Standstill still(pid(), ours(), places(point), Standstill::Who::kItself);
     ask_for(requester, file);
@@ -237,21 +240,22 @@ constexpr Death kDeathsOfGivingBack[] = {
 INSTANTIATE_TEST_SUITE_P(Points, SupervisorThatGivesBack, testing::ValuesIn(kDeathsOfGivingBack),
                          name_of_point);
 
-// --- from the C daemon -----------------------------------------------------------
+// --- Swap from C xenstored -------------------------------------------------------
 
 class SupervisorThatTakesOver : public SupervisorOfASwap {};
 
-TEST_P(SupervisorThatTakesOver, H7_DiesAtANamedStep) {
+TEST_P(SupervisorThatTakesOver, H7_CrashHasDocumentedOutcome) {
   begin_something();
   WireClient requester = client();
   PointAtExec at_exec(pid(), ours(), places(GetParam().point), PointAtExec::Who::kItself);
-  // Traced, the C daemon answers as always.
+  // Being traced does not stop C xenstored from replying.
   ask_for(requester, our_binary());
   at_exec.await();
   expect_what_is_left(requester, "OK");
 }
 
-// Those of its own, of the checkpoint it writes, and of a supervisor whose daemon starts.
+// The crash points of the takeover itself, of the checkpoint that it writes, and of the supervisor
+// while it starts the daemon.
 constexpr Death kDeathsOfTakingOver[] = {
     {"take-over-executed", Left::kStream},
     {"take-over-stream-read", Left::kStream},
@@ -271,22 +275,23 @@ constexpr Death kDeathsOfTakingOver[] = {
 INSTANTIATE_TEST_SUITE_P(Points, SupervisorThatTakesOver, testing::ValuesIn(kDeathsOfTakingOver),
                          name_of_point);
 
-TEST(SwapCrashPointsList, TheListOfTheSwapsPointsIsWhatDiesHere) {
+TEST(SwapCrashPointsList, AllListedSwapPointsAreTested) {
   std::set<std::string> dies;
   for (const auto& death : kDeathsOfGivingBack) dies.insert(death.point);
   for (const auto& death : kDeathsOfTakingOver) dies.insert(death.point);
-  // Only with a service manager: tests/daemon/supervisor.
+  // This point needs a service manager, and is tested in tests/daemon/supervisor.
   dies.insert("supervisor-store-cleared");
   for (const auto when : {ListedPoint::When::kTakeOver, ListedPoint::When::kSupervisorSwap}) {
     for (const auto& point : points_of(when)) EXPECT_TRUE(dies.contains(point)) << point;
   }
 }
 
-TEST_F(SwapCrashPoints, H7_TheFirstDaemonDiesAtEachStepOfItsStart) {
+TEST_F(SwapCrashPoints, H7_FirstDaemonCrashesAtEachStartupStep) {
   auto points = points_of(ListedPoint::When::kStart);
   ASSERT_GT(points.size(), 10U);
   points.emplace_back("keep-sent");
-  // Nothing was received over these connections that a daemon of ours counted.
+  // This point is not reached, because vxenstored has not yet counted any input on these
+  // connections.
   std::erase(points, "start-input-counted");
   for (const auto& point : points) {
     SCOPED_TRACE(point);

@@ -1,5 +1,5 @@
-// Hot swap from a running packaged oxenstored to this build (H13). $XEN_BIN names the folder of
-// another one than the installed one.
+// Tests for a hot swap from the packaged oxenstored to this build (H13). To use an oxenstored other
+// than the installed one, set $XEN_BIN to its directory.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -42,18 +42,18 @@ class FromOxenstored : public SwapFixture {
  protected:
   FromOxenstored() : SwapFixture(StockHost::Kind::kOxenstored) {}
 
-  // To this build, by a client that goes on.
+  // Swaps to this build and checks that the requesting client stays connected.
   void swap(const std::vector<std::string>& start = {}) {
     WireClient requester = client();
     ASSERT_EQ(live_update(requester, our_binary(), start), "OK");
     ASSERT_EQ(program(), ours());
-    EXPECT_EQ(read(requester, "/local"), "") << "the requester's connection goes on";
+    EXPECT_EQ(read(requester, "/local"), "") << "the requester should stay connected";
   }
   static std::string ours() { return std::filesystem::canonical(our_binary()).string(); }
   [[nodiscard]] std::string dump() const { return dir() + "/db"; }
 };
 
-TEST_F(FromOxenstored, H13_TheSameProcessServesTheSameConnections) {
+TEST_F(FromOxenstored, H13_PreservesPidConnectionsAndNodes) {
   for (const std::uint32_t domid : {3U, 4U}) machine().create_domain(domid);
   WireClient one = client();
   ASSERT_EQ(write(one, "/a/b", std::string("1\0\n,x", 5)), "");
@@ -72,11 +72,11 @@ TEST_F(FromOxenstored, H13_TheSameProcessServesTheSameConnections) {
   std::ifstream file(dir() + "/stock.pid");
   pid_t written = 0;
   file >> written;
-  EXPECT_EQ(written, before) << "where oxenstored.conf says";
+  EXPECT_EQ(written, before) << "the pid file from oxenstored.conf should be unchanged";
   EXPECT_TRUE(support::eventually([&] { return !std::filesystem::exists(dump()); }));
 }
 
-TEST_F(FromOxenstored, H13_WatchesStayAndFire) {
+TEST_F(FromOxenstored, H13_PreservesWatches) {
   WireClient watcher = client();
   WireClient writer = client();
   ASSERT_EQ(watcher.call(support::kWatch, zstrings({"/w", "one"})).error(), "");
@@ -84,7 +84,7 @@ TEST_F(FromOxenstored, H13_WatchesStayAndFire) {
   ASSERT_EQ(watcher.call(support::kWatch, zstrings({"@releaseDomain", "three"})).error(), "");
   ASSERT_EQ(watcher.drain().size(), 3U);
   swap();
-  EXPECT_THAT(watcher.drain(), IsEmpty()) << "nothing changed";
+  EXPECT_THAT(watcher.drain(), IsEmpty()) << "the swap should not fire watches";
   ASSERT_EQ(write(writer, "/w/deep/x", "1"), "");
   ASSERT_EQ(write(writer, "/local/domain/0/relative", "1"), "");
   EXPECT_THAT(watcher.drain(20ms),
@@ -93,7 +93,7 @@ TEST_F(FromOxenstored, H13_WatchesStayAndFire) {
   EXPECT_EQ(watcher.call(support::kWatch, zstrings({"relative", "two"})).error(), "EEXIST");
 }
 
-TEST_F(FromOxenstored, F8_AGuestWhoseHandleChangesIsKept) {
+TEST_F(FromOxenstored, F8_KeepsGuestWhoseHandleChanges) {
   FakeGuest three = guest(3);
   ASSERT_EQ(write(three, "vm", "/vm/00000000-0000-0000-0000-000000000001"), "");
   machine().set_handle(3, {0xa1});
@@ -104,7 +104,7 @@ TEST_F(FromOxenstored, F8_AGuestWhoseHandleChangesIsKept) {
   EXPECT_EQ(read(three, "vm"), "/vm/00000000-0000-0000-0000-000000000001");
 }
 
-TEST_F(FromOxenstored, H13_GuestsOnRingsGoOn) {
+TEST_F(FromOxenstored, H13_PreservesGuestRings) {
   FakeGuest kernel(machine().machine(), 0);
   FakeGuest three = guest(3);
   FakeGuest seven = guest(7);
@@ -124,7 +124,7 @@ TEST_F(FromOxenstored, H13_GuestsOnRingsGoOn) {
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif", "0"), "");
   EXPECT_THAT(three.drain(50ms), ElementsAre(Event{"device/vif", "d"}));
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"7"})).payload, zstrings({"T"}));
-  EXPECT_THAT(dom0.drain(), IsEmpty()) << "nobody died";
+  EXPECT_THAT(dom0.drain(), IsEmpty()) << "no domain was destroyed";
   machine().destroy(7);
   EXPECT_TRUE(machine().gone(7));
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
@@ -133,7 +133,7 @@ TEST_F(FromOxenstored, H13_GuestsOnRingsGoOn) {
   EXPECT_EQ(write(four, "x", "1"), "");
 }
 
-TEST_F(FromOxenstored, H13_WhatWasTakenOverOutlivesAKill) {
+TEST_F(FromOxenstored, H13_TransferredStateSurvivesDaemonKill) {
   FakeGuest three = guest(3);
   WireClient one = client();
   ASSERT_EQ(write(three, "a", "1"), "");
@@ -146,7 +146,7 @@ TEST_F(FromOxenstored, H13_WhatWasTakenOverOutlivesAKill) {
   }
 }
 
-TEST_F(FromOxenstored, H13_TheCDaemonCanFollow) {
+TEST_F(FromOxenstored, H13_CanSwapToCXenstoredAfterwards) {
   FakeGuest three = guest(3);
   WireClient one = client();
   ASSERT_EQ(one.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
@@ -159,8 +159,9 @@ TEST_F(FromOxenstored, H13_TheCDaemonCanFollow) {
   EXPECT_THAT(one.drain(), ElementsAre(Event{"/a", "t"}));
 }
 
-// Both wait in oxenstored's memory, which it does not write down.
-TEST_F(FromOxenstored, H13_WhoIsInTheMiddleOfSomethingIsWaitedFor) {
+// oxenstored does not save open transactions or partly transferred messages in its dump, so it
+// waits until there are none.
+TEST_F(FromOxenstored, H13_WaitsForOpenTransactionsAndPartialMessages) {
   WireClient owner = client();
   WireClient requester = client();
   const auto tx = begin(owner);
@@ -175,7 +176,7 @@ TEST_F(FromOxenstored, H13_WhoIsInTheMiddleOfSomethingIsWaitedFor) {
   owner.send_bytes(std::string_view(frame).substr(20));
   EXPECT_EQ(owner.reply().req_id, 7U);
 
-  // More replies than its socket holds: one is sent in part.
+  // Request more data than the socket can hold, so that one reply is only partly sent.
   constexpr std::uint32_t kReads = 400;
   ASSERT_EQ(write(requester, "/large", std::string(2000, 'v')), "");
   for (std::uint32_t id = 0; id < kReads; ++id) {
@@ -197,8 +198,8 @@ TEST_F(FromOxenstored, H13_WhoIsInTheMiddleOfSomethingIsWaitedFor) {
   EXPECT_EQ(read(owner, "/half"), "whole");
 }
 
-// It does not write down whose rights a stub domain has.
-TEST_F(FromOxenstored, H13_AStubDomainIsNamed) {
+// oxenstored does not save a stub domain's target in its dump.
+TEST_F(FromOxenstored, H13_StubDomainBlocksUpdateAndIsReported) {
   FakeGuest stub = guest(3);
   FakeGuest target = guest(4);
   WireClient dom0 = client();
@@ -211,7 +212,7 @@ TEST_F(FromOxenstored, H13_AStubDomainIsNamed) {
   EXPECT_EQ(write(target, "x", "1"), "");
 }
 
-TEST_F(FromOxenstored, H13_AGuestCannotPreventIt) {
+TEST_F(FromOxenstored, H13_MaliciousGuestCannotPreventSwap) {
   FakeGuest three = guest(3);
   WireClient dom0 = client();
   ASSERT_EQ(three.call(support::kWatch, zstrings({"@no path\n", "t"})).error(), "");
@@ -228,7 +229,7 @@ TEST_F(FromOxenstored, H13_AGuestCannotPreventIt) {
   EXPECT_THAT(three.drain(50ms), ElementsAre(Event{"good", "\n,watch,3,"}));
 }
 
-TEST_F(FromOxenstored, H13_QuotasAndLongDirectoriesAreAsBefore) {
+TEST_F(FromOxenstored, H13_PreservesQuotasAndLargeDirectoryReplies) {
   WireClient dom0 = client();
   for (int i = 0; i < 120; ++i) {
     ASSERT_EQ(write(dom0, "/vm/" + std::to_string(i) + std::string(36, 'u'), ""), "");
@@ -240,13 +241,13 @@ TEST_F(FromOxenstored, H13_QuotasAndLongDirectoriesAreAsBefore) {
   EXPECT_TRUE(says("quota-maxentity = 1500"));
 }
 
-// --- refusals ----------------------------------------------------------------
+// --- Refused updates ---------------------------------------------------------
 
-TEST_F(FromOxenstored, H13_ItIsAskedFirstAndOxenstoredGoesOnIfItCannot) {
+TEST_F(FromOxenstored, H13_FailedProbeLeavesOxenstoredRunning) {
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
   WireClient requester = client();
-  // Another daemon's directory: a lock that this test holds stands for it.
+  // Hold the lock to simulate another daemon that is using the journal directory.
   std::filesystem::create_directories(dir() + "/journal");
   {
     const auto lock = process::FileLock::acquire(dir() + "/journal/.lock", "lock");
@@ -259,8 +260,8 @@ TEST_F(FromOxenstored, H13_ItIsAskedFirstAndOxenstoredGoesOnIfItCannot) {
   EXPECT_EQ(read(one, "/a"), "1");
 }
 
-// The question was answered with yes, and then something is in the way after all.
-TEST_F(FromOxenstored, H13_OxenstoredGoesOnIfNothingCouldBeTakenOver) {
+// The probe succeeds, but the takeover itself then fails.
+TEST_F(FromOxenstored, H13_FailedTakeoverResumesOxenstored) {
   FakeGuest three = guest(3);
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
@@ -287,9 +288,9 @@ TEST_F(FromOxenstored, H13_OxenstoredGoesOnIfNothingCouldBeTakenOver) {
   EXPECT_EQ(read(three, "x"), "1");
 }
 
-// --- under load --------------------------------------------------------------
+// --- Under load --------------------------------------------------------------
 
-TEST_F(FromOxenstored, H13_UnderLoadEveryRequestIsAnsweredOnce) {
+TEST_F(FromOxenstored, H13_EveryRequestGetsOneReplyUnderLoad) {
   constexpr std::uint32_t kClients = 6;
   constexpr std::uint32_t kGuests = 3;
   std::vector<FakeGuest> guests;
@@ -312,13 +313,14 @@ TEST_F(FromOxenstored, H13_UnderLoadEveryRequestIsAnsweredOnce) {
         const std::string value = std::to_string(n);
         check(write(one, home + "n", value).empty(), "WRITE");
         check(read(one, home + "n") == value, "READ");
-        // Of two events that wait for a client the second is dropped nowhere here.
+        // Each write must produce exactly one event. Only one is pending at a time, so none is
+        // dropped.
         check(one.drain(1ms) == std::vector{Event{home + "n", "t"}}, "WATCH_EVENT");
         const auto tx = begin(one);
         check(write(one, home + "tx", value, tx).empty(), "WRITE in a transaction");
         const std::string ended = end(one, tx);
         check(ended.empty() || ended == "EAGAIN", "TRANSACTION_END");
-        check(!ended.empty() || read(one, home + "tx") == value, "READ of a transaction's");
+        check(!ended.empty() || read(one, home + "tx") == value, "READ after a commit");
       }
     } catch (const std::exception& error) {
       wrong[number] = error.what();

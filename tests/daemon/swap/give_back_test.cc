@@ -1,4 +1,5 @@
-// What a C daemon is started with (H5, H7).
+// Unit tests for the handover to C xenstored: its command line, the checks of its binary, and the
+// reply to the update request (H5, H7).
 #include "daemon/update/give_back.hh"
 
 #include <fcntl.h>
@@ -15,12 +16,12 @@ namespace {
 
 using testing::ElementsAre;
 
-TEST(StockCommand, H7_WithoutSettingsThereIsOnlyTheOptionOfALiveUpdate) {
+TEST(StockCommand, H7_DefaultConfigPassesOnlyLiveUpdateOption) {
   EXPECT_THAT(stock_command(config::Config(), false, "/x/xenstored", {}),
               ElementsAre("/x/xenstored", "-U"));
 }
 
-TEST(StockCommand, I1_WhatDiffersFromTheDefaultsIsSaidInItsWords) {
+TEST(StockCommand, I1_TranslatesNonDefaultSettings) {
   config::Config config;
   config.pid_file = "/run/pid";
   config.keep_orphans = true;
@@ -34,7 +35,7 @@ TEST(StockCommand, I1_WhatDiffersFromTheDefaultsIsSaidInItsWords) {
                   "7", "-Q", "outstanding=8", "-q", "memory=9", "-U"));
 }
 
-TEST(StockCommand, H4_ACommandLineOfTheOperatorsReplacesAllOfIt) {
+TEST(StockCommand, H4_ExplicitCommandLineOverridesConfig) {
   config::Config config;
   config.pid_file = "/run/pid";
   EXPECT_THAT(stock_command(config, true, "/x/xenstored", " -E  5\t-K "),
@@ -43,7 +44,7 @@ TEST(StockCommand, H4_ACommandLineOfTheOperatorsReplacesAllOfIt) {
               ElementsAre("/x/xenstored", "-U", "-K"));
 }
 
-TEST(ReadsVersion2, H8_WhatDaemonsWithItSayIsLookedForInTheFile) {
+TEST(ReadsVersion2, H8_SearchesBinaryForMarkerString) {
   const std::string says = "Migration stream version not supported.";
   const auto reads = [](const std::string& content) {
     const process::Descriptor file(::memfd_create("program", MFD_CLOEXEC));
@@ -64,7 +65,7 @@ TEST(ReadsVersion2, H8_WhatDaemonsWithItSayIsLookedForInTheFile) {
   EXPECT_FALSE(reads_version_2(packaged.get()));
 }
 
-TEST(TakesOver, H4_OnlyAProgramThatKnowsTheStreamsFile) {
+TEST(TakesOver, H4_RequiresBinaryThatMentionsStateDump) {
   const auto takes_over_from = [](const std::string& file) {
     const process::Descriptor program(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
     return takes_over(program.get());
@@ -78,7 +79,7 @@ TEST(TakesOver, H4_OnlyAProgramThatKnowsTheStreamsFile) {
   EXPECT_NE(installed_daemons().find(support::xen_program("xenstored")), std::string::npos);
 }
 
-TEST(AnswerOk, H5_TheRequestLeavesTheInputAndItsAnswerIsTheLastOutput) {
+TEST(AnswerOk, H5_ConsumesRequestAndQueuesReplyLast) {
   const protocol::Header request{.type = 0, .req_id = 6, .tx_id = 0, .len = 3};
   store::migration::LiveConnection live{.id = 1, .output = "before"};
   ASSERT_TRUE(protocol::append_frame(live.input, protocol::MessageType::kControl, 6, 0, "abc"));

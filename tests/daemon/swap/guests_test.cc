@@ -1,5 +1,5 @@
-// Guests on their rings through a hot swap, in both directions: at the byte where they were, over
-// the event channels they had, with nobody's help (H7..H12).
+// Tests for guests during a hot swap in either direction. Each ring must resume at the same byte
+// and keep its event channel, without any action by the guest or the toolstack (H7..H12).
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -22,7 +22,7 @@ using support::zstrings;
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-// In dom0's events the death of a domain.
+// The event that dom0 receives when a domain is destroyed.
 const Event kReleased{"@releaseDomain", "r"};
 
 enum class Direction { kToOurs, kToStock, kToOursAndKilled };
@@ -39,7 +39,7 @@ class GuestsThroughASwap : public SwapFixture, public testing::WithParamInterfac
     ASSERT_EQ(children().size(), 1U);
     ASSERT_EQ(::kill(children().front(), SIGKILL), 0);
   }
-  // The daemon took all there is in the ring.
+  // Waits until the daemon has consumed all data in the request ring.
   static bool taken(FakeGuest& guest) {
     return guest.becomes(GuestPage::kReqCons, guest.page().get(GuestPage::kReqProd));
   }
@@ -54,7 +54,7 @@ class GuestsThroughASwap : public SwapFixture, public testing::WithParamInterfac
   }
 };
 
-TEST_P(GuestsThroughASwap, H9_HalfARequestInTheRingIsCompleted) {
+TEST_P(GuestsThroughASwap, H9_CompletesPartialRequest) {
   const std::string frame = request(support::kWrite, 7, zstrings({"half"}) + "whole");
   const std::vector<std::size_t> cuts{1, 15, 16, 17, frame.size() - 1};
   std::vector<FakeGuest> guests;
@@ -62,7 +62,7 @@ TEST_P(GuestsThroughASwap, H9_HalfARequestInTheRingIsCompleted) {
     guests.push_back(guest(static_cast<std::uint32_t>(10 + guests.size())));
     guests.back().send_bytes(std::string_view(frame).substr(0, cut));
   }
-  if (GetParam() != Direction::kToStock) {  // ours leaves it where it is
+  if (GetParam() != Direction::kToStock) {  // vxenstored leaves these bytes in the ring.
     for (FakeGuest& one : guests) EXPECT_TRUE(taken(one));
   }
   swap();
@@ -76,7 +76,7 @@ TEST_P(GuestsThroughASwap, H9_HalfARequestInTheRingIsCompleted) {
   }
 }
 
-TEST_P(GuestsThroughASwap, H9_HalfARequestThatIsLargerThanTheRingIsCompleted) {
+TEST_P(GuestsThroughASwap, H9_CompletesPartialRequestLargerThanRing) {
   const std::string value(1900, 'v');
   const std::string frame = request(support::kWrite, 8, zstrings({"large"}) + value);
   for (const std::uint32_t cut : {16U, 700U, 1500U}) {
@@ -98,8 +98,8 @@ TEST_P(GuestsThroughASwap, H9_HalfARequestThatIsLargerThanTheRingIsCompleted) {
   }
 }
 
-// Its ring of replies is full: of the first the guest has a part, the others wait.
-TEST_P(GuestsThroughASwap, H9_RepliesThatDidNotFitTheRingComeWholeAndInOrder) {
+// The reply ring fills up with part of the first reply, and the other replies are queued.
+TEST_P(GuestsThroughASwap, H9_DeliversQueuedRepliesIntactAndInOrder) {
   FakeGuest three = guest(3);
   const std::string value(2000, 'v');
   ASSERT_EQ(write(three, "large", value), "");
@@ -115,11 +115,11 @@ TEST_P(GuestsThroughASwap, H9_RepliesThatDidNotFitTheRingComeWholeAndInOrder) {
     EXPECT_EQ(reply.req_id, 100 + id);
     EXPECT_TRUE(reply.payload == (id % 2 == 1 ? value : "s"));
   }
-  EXPECT_FALSE(three.receive(20ms).has_value()) << "one too many";
+  EXPECT_FALSE(three.receive(20ms).has_value()) << "unexpected extra reply";
   EXPECT_EQ(read(three, "small"), "s");
 }
 
-TEST_P(GuestsThroughASwap, H9_EventsThatDidNotFitTheRingComeOnceAndInOrder) {
+TEST_P(GuestsThroughASwap, H9_DeliversQueuedEventsOnceAndInOrder) {
   FakeGuest three = guest(3);
   ASSERT_EQ(three.call(support::kWatch, zstrings({"events", "token"})).error(), "");
   ASSERT_THAT(three.drain(), ElementsAre(Event{"events", "token"}));
@@ -130,13 +130,14 @@ TEST_P(GuestsThroughASwap, H9_EventsThatDidNotFitTheRingComeOnceAndInOrder) {
   }
   swap();
   const auto events = three.drain(20ms);
-  ASSERT_EQ(events.size(), static_cast<std::size_t>(kEvents)) << "of a kill nothing is in doubt";
+  ASSERT_EQ(events.size(), static_cast<std::size_t>(kEvents))
+      << "no event may be lost or duplicated, even after a kill";
   for (int i = 0; i < kEvents; ++i) {
     EXPECT_EQ(events[static_cast<std::size_t>(i)].path, "events/" + std::to_string(i));
   }
 }
 
-TEST_P(GuestsThroughASwap, H11_WatchesStayWithTheirTokens) {
+TEST_P(GuestsThroughASwap, H11_PreservesWatchesAndTokens) {
   FakeGuest kernel(machine().machine(), 0);
   FakeGuest three = guest(3);
   ASSERT_EQ(three.call(support::kWatch, zstrings({"device", "relative"})).error(), "");
@@ -146,7 +147,7 @@ TEST_P(GuestsThroughASwap, H11_WatchesStayWithTheirTokens) {
   (void)three.drain();
   (void)kernel.drain();
   swap();
-  EXPECT_THAT(three.drain(), IsEmpty()) << "nothing changed";
+  EXPECT_THAT(three.drain(), IsEmpty()) << "the swap should not fire watches";
   WireClient dom0 = client();
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif", "1"), "");
   EXPECT_THAT(three.drain(20ms),
@@ -157,7 +158,7 @@ TEST_P(GuestsThroughASwap, H11_WatchesStayWithTheirTokens) {
   EXPECT_EQ(three.call(support::kUnwatch, zstrings({"device", "relative"})).error(), "");
 }
 
-TEST_P(GuestsThroughASwap, H9_AnIdleGuestKeepsItsEventChannel) {
+TEST_P(GuestsThroughASwap, H9_IdleGuestKeepsEventChannel) {
   FakeGuest kernel(machine().machine(), 0);
   FakeGuest three = guest(3);
   ASSERT_EQ(write(three, "name", "three"), "");
@@ -166,15 +167,15 @@ TEST_P(GuestsThroughASwap, H9_AnIdleGuestKeepsItsEventChannel) {
   swap();
   EXPECT_EQ(read(three, "name"), "three");
   EXPECT_EQ(port_of(three).remote_port, before.remote_port);
-  EXPECT_EQ(other_end_of(three).handle, other.handle) << "of the same open of the device";
+  EXPECT_EQ(other_end_of(three).handle, other.handle) << "the evtchn device should not be reopened";
   EXPECT_EQ(write(kernel, "/k", "1"), "");
   EXPECT_EQ(three.page().get(GuestPage::kError), 0U);
-  // Another daemon could not have it twice.
+  // The domain can only disappear if the swap did not leave a second reference to it.
   machine().destroy(3);
   EXPECT_TRUE(machine().gone(3));
 }
 
-TEST_P(GuestsThroughASwap, F8_AGuestWhoseHandleChangesIsKept) {
+TEST_P(GuestsThroughASwap, F8_KeepsGuestWhoseHandleChanges) {
   FakeGuest three = guest(3);
   ASSERT_EQ(write(three, "vm", "/vm/00000000-0000-0000-0000-000000000001"), "");
   machine().set_handle(3, {0xa1});
@@ -185,10 +186,11 @@ TEST_P(GuestsThroughASwap, F8_AGuestWhoseHandleChangesIsKept) {
   EXPECT_EQ(read(three, "vm"), "/vm/00000000-0000-0000-0000-000000000001");
 }
 
-// What the C daemon does not do no guest is to wait for.
-TEST_P(GuestsThroughASwap, A19_ThePageOffersWhatTheDaemonDoes) {
+// The ring page must not advertise features that C xenstored lacks, or a guest could wait for them
+// indefinitely.
+TEST_P(GuestsThroughASwap, A19_RingPageAdvertisesFeaturesOfRunningDaemon) {
   FakeGuest three = guest(3);
-  // A guest keeps what it was offered by a C daemon from 4.21 on.
+  // A guest keeps the features that C xenstored 4.21 or later offered to it.
   const std::uint32_t before = three.page().get(GuestPage::kFeatures);
   const std::uint32_t by_ours = before == 0 ? 15 : before;
   swap();
@@ -197,8 +199,8 @@ TEST_P(GuestsThroughASwap, A19_ThePageOffersWhatTheDaemonDoes) {
             GetParam() == Direction::kToStock ? 0U : by_ours);
 }
 
-// Where the toolstack keeps no nodes of its domains, Xen says what was bound.
-TEST_P(GuestsThroughASwap, AGuestWithoutNodesOfTheToolstackKeepsItsEventChannel) {
+// If the toolstack has not written a store/port node, the binding is obtained from Xen.
+TEST_P(GuestsThroughASwap, GuestWithoutToolstackNodesKeepsEventChannel) {
   FakeGuest three = guest(3);
   WireClient dom0 = client();
   ASSERT_EQ(dom0.call(support::kRm, zstrings({"/local/domain/3/store"})).error(), "");
@@ -209,7 +211,7 @@ TEST_P(GuestsThroughASwap, AGuestWithoutNodesOfTheToolstackKeepsItsEventChannel)
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"3"})).payload, zstrings({"T"}));
 }
 
-TEST_P(GuestsThroughASwap, F7_AGuestThatDiesRightAfterIsBuriedOnce) {
+TEST_P(GuestsThroughASwap, F7_GuestDestroyedAfterSwapIsReleasedOnce) {
   FakeGuest three = guest(3);
   FakeGuest seven = guest(7);
   ASSERT_EQ(write(three, "x", "1"), "");
@@ -228,7 +230,7 @@ TEST_P(GuestsThroughASwap, F7_AGuestThatDiesRightAfterIsBuriedOnce) {
   EXPECT_EQ(write(again, "x", "2"), "");
 }
 
-TEST_P(GuestsThroughASwap, F7_AGuestThatDiesMeanwhileIsBuriedOnce) {
+TEST_P(GuestsThroughASwap, F7_GuestDestroyedDuringSwapIsReleasedOnce) {
   FakeGuest three = guest(3);
   FakeGuest seven = guest(7);
   WireClient dom0 = client();
@@ -250,7 +252,7 @@ TEST_P(GuestsThroughASwap, F7_AGuestThatDiesMeanwhileIsBuriedOnce) {
   EXPECT_EQ(write(seven, "x", "1"), "");
 }
 
-TEST_P(GuestsThroughASwap, WhatGuestsAskMeanwhileIsAnsweredOnceEach) {
+TEST_P(GuestsThroughASwap, ConcurrentRequestsGetOneReplyEach) {
   constexpr std::uint32_t kGuests = 3;
   std::vector<FakeGuest> guests;
   for (std::uint32_t i = 0; i < kGuests; ++i) guests.push_back(guest(20 + i));
@@ -262,7 +264,7 @@ TEST_P(GuestsThroughASwap, WhatGuestsAskMeanwhileIsAnsweredOnceEach) {
       try {
         const std::string value(200 + 400 * i, 'v');
         for (std::uint32_t n = 1; !over; ++n) {
-          // Two at a time, so that one waits in the ring.
+          // Send two requests at a time, so that one is waiting in the ring.
           guests[i].send_bytes(
               request(support::kWrite, 2 * n, zstrings({"n"}) + std::to_string(n) + value));
           guests[i].send_bytes(request(support::kRead, 2 * n + 1, zstrings({"n"})));
@@ -287,10 +289,10 @@ TEST_P(GuestsThroughASwap, WhatGuestsAskMeanwhileIsAnsweredOnceEach) {
   EXPECT_THAT(wrong, testing::Each(""));
 }
 
-// Bug: a guest whose ring waits to be attached since a restart was not in the stream: the C daemon
-// did not know of it, served it no more and told nobody of its death.
+// Regression test: a guest whose ring had not yet been reattached after a restart was missing from
+// the stream. C xenstored then neither served the guest nor reported its destruction.
 class WaitingGuests : public SwapFixture {};
-TEST_F(WaitingGuests, Bug_H7_AreGivenBackToo) {
+TEST_F(WaitingGuests, Bug_H7_AreIncludedInHandover) {
   there();
   FakeGuest three = guest(3);
   FakeGuest seven = guest(7);
@@ -311,16 +313,16 @@ TEST_F(WaitingGuests, Bug_H7_AreGivenBackToo) {
   back();
   EXPECT_EQ(read(seven, "x"), "1");
   EXPECT_THAT(seven.drain(), ElementsAre(Event{"x/new", "w"}));
-  // One that cannot be served is buried all the same.
+  // A guest whose ring cannot be mapped is still cleaned up when it is destroyed.
   machine().destroy(3);
   EXPECT_TRUE(machine().gone(3));
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(kReleased));
 }
 
-// Bug: between the nodes of a new domain and its introduction xenstored 4.17 does not survive a
-// live update ("write node error restoring node"), and all connections went with it.
+// Regression test: a live update crashes xenstored 4.17 ("write node error restoring node") if a
+// domain owns nodes but has not been introduced yet. This closed all connections.
 class HalfMadeGuest : public SwapFixture {};
-TEST_F(HalfMadeGuest, Bug_H7_NothingIsGivenBackUntilItIsIntroduced) {
+TEST_F(HalfMadeGuest, Bug_H7_BlocksHandoverWhileItOwnsNodes) {
   there();
   machine().create_domain(9, {});
   WireClient dom0 = client();
@@ -337,13 +339,13 @@ TEST_F(HalfMadeGuest, Bug_H7_NothingIsGivenBackUntilItIsIntroduced) {
 std::string name_of(const testing::TestParamInfo<Direction>& info) {
   switch (info.param) {
     case Direction::kToOurs:
-      return "ToOurs";
+      return "ToVxenstored";
     case Direction::kToStock:
       return "ToStock";
     case Direction::kToOursAndKilled:
       break;
   }
-  return "ToOursAndKilled";
+  return "ToVxenstoredThenKill";
 }
 
 INSTANTIATE_TEST_SUITE_P(HotSwap, GuestsThroughASwap,

@@ -1,4 +1,4 @@
-// What oxenstored starts this program with, in our words and in its own.
+// Tests for parsing the command line that oxenstored passes to vxenstored in a live update.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -15,7 +15,7 @@ std::optional<Oxenstored> started_with(const std::vector<const char*>& words) {
   return started_by_oxenstored(static_cast<int>(words.size()), words.data());
 }
 
-TEST(OxenstoredStart, H13_I3_ItsOptionsInOurWords) {
+TEST(OxenstoredStart, H13_I3_TranslatesOptions) {
   const auto start = started_with({"vxenstored", "--live", "--restart", "--pid-file", "/a b",
                                    "--no-fork", "--config-file", "/conf", "--no-access-log", "-T",
                                    "/trace", "--state-dir /s -E 5"});
@@ -27,10 +27,10 @@ TEST(OxenstoredStart, H13_I3_ItsOptionsInOurWords) {
   EXPECT_THAT(start->own,
               ElementsAre("vxenstored", "--live", "--restart", "--pid-file", "/a b", "--no-fork",
                           "--config-file", "/conf", "--no-access-log", "-T", "/trace"))
-      << "it ends at an option that it does not know";
+      << "oxenstored exits if it is given an unknown option";
 }
 
-TEST(OxenstoredStart, H13_ItAsksWithHelp) {
+TEST(OxenstoredStart, H13_TreatsHelpAsProbe) {
   EXPECT_TRUE(started_with({"vxenstored", "--live", "--restart", "--help"})->only_asks);
   EXPECT_THAT(started_with({"vxenstored", "--live", "--pid-file"})->words,
               ElementsAre("vxenstored", "-U", "--pid-file"));

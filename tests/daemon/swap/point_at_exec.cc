@@ -18,13 +18,13 @@ namespace vxs::test {
 namespace {
 
 [[noreturn]] void fail(const std::string& what) {
-  throw std::runtime_error("a crash point before exec: " + what);
+  throw std::runtime_error("cannot arm crash point on exec: " + what);
 }
 
 bool is_event(int status, int event) { return status >> 16 == event; }
 
 void go_on(pid_t pid, int status) {
-  // A stop that is no event is a signal, which it is to get.
+  // A stop that is not a ptrace event was caused by a signal, which must be delivered.
   (void)ptrace(PTRACE_CONT, pid, nullptr, status >> 16 != 0 ? 0 : WSTOPSIG(status));
 }
 
@@ -40,10 +40,10 @@ int PointAtExec::next_stop(pid_t pid) const {
   const auto until = std::chrono::steady_clock::now() + support::kPatience;
   int status = 0;
   while (waitpid(pid, &status, WNOHANG | __WALL) != pid) {
-    if (std::chrono::steady_clock::now() > until) fail("nothing happens");
+    if (std::chrono::steady_clock::now() > until) fail("timed out waiting for the process");
     usleep(500);
   }
-  if (!WIFSTOPPED(status)) fail("the process ended");
+  if (!WIFSTOPPED(status)) fail("the process exited");
   return status;
 }
 
@@ -73,7 +73,7 @@ void PointAtExec::await() {
   }
   const bool set = kept::set_crash_point(one, program_, places_);
   (void)ptrace(PTRACE_DETACH, one, nullptr, 0);
-  if (!set) fail("it is another program, or its memory cannot be written");
+  if (!set) fail("a different program was executed, or its memory is not writable");
 }
 
 }  // namespace vxs::test

@@ -1,4 +1,5 @@
-// A crash point for a program that does not run yet: a C daemon becomes it, or it is started then.
+// Arms a crash point in a program that is not running yet, by tracing the process that will execute
+// it, such as C xenstored before a hot swap.
 #pragma once
 
 #include <sys/types.h>
@@ -9,21 +10,23 @@
 
 namespace vxs::test {
 
-// One thread, the one that made it.
+// Must only be used by the thread that created it, because that thread is the tracer.
 class PointAtExec {
  public:
   enum class Who : std::uint8_t {
-    kItself,  // the process, when it executes `program`
-    kChild,   // the first child it forks, when that does
+    kItself,  // The traced process, when it executes `program`.
+    kChild,   // Its first child after that, when the child executes `program`.
   };
-  // Throws std::runtime_error if the process cannot be traced.
+  // Starts tracing `pid`. `addresses` are the locations of the crash point in `program`. Throws
+  // std::runtime_error if the process cannot be traced.
   PointAtExec(pid_t pid, std::string program, std::vector<std::uint64_t> places, Who who);
-  // Waits until the point is set, before the first instruction of the program; everybody goes on
-  // untraced then. Throws std::runtime_error after 30 s, or if it is not that program.
+  // Waits for the exec, arms the crash point before the program's first instruction, and detaches
+  // from all processes. Throws std::runtime_error after 30 s, or if a different program is
+  // executed.
   void await();
 
  private:
-  // Of a stop; the process stands still then.
+  // Waits for the next ptrace stop and returns its wait status. The process remains stopped.
   int next_stop(pid_t pid) const;
   void await_exec(pid_t pid) const;
 

@@ -1,4 +1,4 @@
-// A connection from the state stream to a slot of the session area and back (H9).
+// Tests for converting a connection between the state stream and a session slot (H9).
 #include "daemon/update/slot_stream.hh"
 
 #include <gtest/gtest.h>
@@ -28,7 +28,7 @@ class SlotStream : public testing::Test {
     EXPECT_TRUE(slot.has_value());
     return **slot;
   }
-  // As the daemon that starts next finds it.
+  // Reopens the session area as a restarted daemon would, and returns the first open slot.
   SessionSlot& adopted() {
     process::Descriptor fd(::dup(area_->fd()));
     area_.reset();
@@ -40,7 +40,7 @@ class SlotStream : public testing::Test {
       std::move(*SessionArea::create({.slots = 4, .output_limit = 1 << 20, .log_limit = 1 << 16}));
 };
 
-TEST_F(SlotStream, H9_WhatIsOnItsWayComesBackAsItWas) {
+TEST_F(SlotStream, H9_RoundTripsInFlightData) {
   LiveConnection live{.id = 5, .input = frame(10) + frame(100).substr(0, 20), .output = frame(3)};
   ASSERT_TRUE(fill_slot(live, kFirstTx, open()));
   SessionSlot& slot = adopted();
@@ -51,19 +51,19 @@ TEST_F(SlotStream, H9_WhatIsOnItsWayComesBackAsItWas) {
   EXPECT_EQ(read_slot(slot), live);
 }
 
-TEST_F(SlotStream, AnIdleConnectionHasNothingOnItsWay) {
+TEST_F(SlotStream, RoundTripsIdleConnection) {
   ASSERT_TRUE(fill_slot(LiveConnection{.id = 5}, kFirstTx, open()));
   EXPECT_EQ(read_slot(adopted()), LiveConnection{.id = 5});
 }
 
-TEST_F(SlotStream, H9_InputThatNoClientCanHaveSentIsRefused) {
+TEST_F(SlotStream, H9_RejectsOversizedInput) {
   LiveConnection live{.id = 5, .input = std::string(20'000, 'x')};
   EXPECT_FALSE(fill_slot(live, kFirstTx, open()));
 }
 
-// The first `cut` bytes of the first reply were sent: whatever they were, the rest goes out as it
-// is, and the next frame is found behind it.
-TEST_F(SlotStream, H9_TheRestOfAHalfSentFrameIsTheRestOfOne) {
+// The first `cut` bytes of the first reply have already been sent. Regardless of their contents,
+// the remainder must be sent unchanged and the next frame boundary must be found.
+TEST_F(SlotStream, H9_RoundTripsPartlySentFrame) {
   for (const std::size_t payload : {0U, 1U, 5U, 16U, 4080U, 4095U, 4096U}) {
     const std::string half = frame(payload);
     for (std::size_t cut = 1; cut < half.size(); cut += cut < 20 ? 1 : 997) {
@@ -84,7 +84,7 @@ TEST_F(SlotStream, H9_TheRestOfAHalfSentFrameIsTheRestOfOne) {
   }
 }
 
-TEST_F(SlotStream, H9_ALongReplyThatWasNotSentWholeIsFoundAndOneThatWasIsSteppedOver) {
+TEST_F(SlotStream, H9_DetectsOversizedReplyUntilFullySent) {
   const std::string payload(70'000, 'x');
   const auto header = protocol::encode_header(
       {.type = static_cast<std::uint32_t>(protocol::MessageType::kDirectory),

@@ -1,6 +1,6 @@
-// swap_soak: from the packaged C xenstored to this build and back, again and again, under clients
-// of the socket and guests on their rings that each check every answer and event by themselves, and
-// a toolstack for which guests come and go (tests/crash/kept).
+// swap_soak: swaps repeatedly between the packaged C xenstored and this build under load. Socket
+// clients and guests verify every reply and watch event, while a simulated toolstack creates and
+// destroys guests (see tests/crash/kept).
 #include <CLI/CLI.hpp>
 #include <atomic>
 #include <chrono>
@@ -30,10 +30,11 @@ struct Options {
   std::size_t clients = 16;
   std::size_t guests = 8;
   std::uint64_t seed = 0;
-  std::uint64_t longest_ms = 60;  // between two swaps
+  std::uint64_t longest_ms = 60;  // Maximum delay between two swaps.
 };
 
-// Asks for one swap after another, in a thread of its own: the answer comes when it is over.
+// Requests one swap after another. Uses its own thread, because each request blocks until the swap
+// is complete.
 class Swapper {
  public:
   Swapper(const StockHost& host, const Options& options)
@@ -48,11 +49,11 @@ class Swapper {
   [[nodiscard]] bool swapping() const { return swapping_; }
   [[nodiscard]] std::uint64_t swaps() const { return swaps_; }
   [[nodiscard]] bool ended() const { return ended_; }
-  // Once ended() : "" if all went well.
+  // Returns the error message, or "" on success. Only valid once finished() is true.
   [[nodiscard]] const std::string& failure() const { return failure_; }
   [[nodiscard]] std::string pauses() const {
-    return "longest swap " + std::to_string(longest_ms_) + " ms, all together " +
-           std::to_string(sum_ms_) + " ms";
+    return "longest swap " + std::to_string(longest_ms_) + " ms, total " + std::to_string(sum_ms_) +
+           " ms";
   }
 
  private:
@@ -104,13 +105,14 @@ class Soak {
     kept::CrowdSetting setting;
     setting.clients = options.clients;
     setting.guests = options.guests;
-    setting.reconnects = false;  // the C daemon knows of no such wish
-    setting.depths = false;      // a stream of version 1 has none
-    // The C daemon lets a TRANSACTION_START wait while an update is pending, and nothing behind it.
+    setting.reconnects = false;  // C xenstored does not support ring reconnection.
+    setting.depths = false;      // Stream version 1 has no watch depths.
+    // While an update is pending, C xenstored delays TRANSACTION_START but not the requests that
+    // follow it, so clients must not pipeline requests behind one.
     setting.lone_starts = true;
     setting.seed = options.seed;
     write(client, "/soak", "");
-    // Guests read and count up what is below it, and have a subtree of their own there.
+    // Guests read and increment the nodes under /soak, and each has its own subtree there.
     if (client.call(support::kSetPerms, zstrings({"/soak", "b0"})).is_error()) {
       throw std::runtime_error("SET_PERMS /soak");
     }
@@ -169,9 +171,9 @@ class Soak {
     while (!crowd_->is_quiet() || !toolstack_->is_quiet()) {
       turn(10ms);
       if (Clock::now() - begin > 2 * crowd_->board().patience) {
-        throw Violation("not all became quiet: " + (crowd_->is_quiet()
-                                                        ? toolstack_->who_is_not_quiet()
-                                                        : crowd_->who_is_not_quiet()));
+        throw Violation(
+            "timed out waiting for clients to become idle: " +
+            (crowd_->is_quiet() ? toolstack_->who_is_not_quiet() : crowd_->who_is_not_quiet()));
       }
     }
     WireClient client(host_.socket_path());
@@ -205,12 +207,12 @@ class Soak {
 int main(int argc, char** argv) {
   using namespace vxs::test;
   Options options;
-  CLI::App app{"Swaps xenstored and vxenstored under load"};
-  app.add_option("--soak,--swaps", options.swaps, "How often");
-  app.add_option("--clients", options.clients, "Connections");
-  app.add_option("--guests", options.guests, "Domains with rings");
-  app.add_option("--seed", options.seed, "0: another one each time");
-  app.add_option("--longest-ms", options.longest_ms, "Between two swaps")
+  CLI::App app{"Swap between C xenstored and vxenstored under load"};
+  app.add_option("--soak,--swaps", options.swaps, "Number of swaps");
+  app.add_option("--clients", options.clients, "Number of socket clients");
+  app.add_option("--guests", options.guests, "Number of guests");
+  app.add_option("--seed", options.seed, "Random seed (0 picks a new one for each run)");
+  app.add_option("--longest-ms", options.longest_ms, "Maximum delay between swaps in ms")
       ->check(CLI::PositiveNumber);
   CLI11_PARSE(app, argc, argv);
   if (options.seed == 0) options.seed = std::random_device()();
@@ -224,7 +226,7 @@ int main(int argc, char** argv) {
     return 0;
   } catch (const std::exception& error) {
     std::printf("FAILED: %s\n", error.what());
-    if (soak) std::printf("The daemons said:\n%s\n", soak->output().c_str());
+    if (soak) std::printf("Daemon output:\n%s\n", soak->output().c_str());
   }
   return 1;
 }

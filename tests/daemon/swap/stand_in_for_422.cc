@@ -1,5 +1,6 @@
-// The program of a C xenstored 4.22, which is not packaged: becomes `stand_in_for_422` beside this
-// file. A daemon hands over to nothing but a program, and knows a C xenstored by these words.
+// A stand-in for the C xenstored 4.22 binary, which is not packaged. It executes the script
+// `stand_in_for_422` in this directory. The wrapper is needed because vxenstored only hands over to
+// an ELF binary, and recognises C xenstored by the strings in the error message below.
 #include <unistd.h>
 
 #include <cstdio>

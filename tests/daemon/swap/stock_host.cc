@@ -15,7 +15,7 @@ using support::zstrings;
 
 namespace {
 
-// xenstore-control waits a second.
+// xenstore-control retries only once a second.
 constexpr std::chrono::milliseconds kAskAgain{10};
 
 }  // namespace
@@ -25,7 +25,8 @@ StockHost::StockHost(Kind kind)
                  ? support::StockDaemon::start_c(dir_.path(), "", machine_.dir())
                  : support::StockDaemon::start_oxenstored(dir_.path(), "", machine_.dir())) {}
 
-// One whose supervisor is killed starts another: everything that runs in our directory has to end.
+// A daemon respawns its supervisor if that is killed, so repeat until no process is left that uses
+// this host's directory.
 StockHost::~StockHost() {
   stock_.process().signal(SIGTERM);
   (void)stock_.process().wait(support::kPatience);

@@ -1,5 +1,5 @@
-// A packaged daemon on a fake machine, to be replaced by vxenstored in its own process, and the C
-// one in the place of that.
+// Runs a packaged stock daemon on a fake Xen machine, so that tests can hot-swap it with vxenstored
+// and then swap to C xenstored.
 #pragma once
 
 #include <chrono>
@@ -19,7 +19,7 @@ class StockHost {
  public:
   enum class Kind { kC, kOxenstored };
   explicit StockHost(Kind kind = Kind::kC);
-  // Ends whatever runs there.
+  // Terminates all processes that were started for this host.
   ~StockHost();
   StockHost(const StockHost&) = delete;
   StockHost& operator=(const StockHost&) = delete;
@@ -27,23 +27,25 @@ class StockHost {
   static std::string our_binary();
   static std::string stock_binary() { return support::xen_program("xenstored"); }
 
-  // CONTROL live-update by itself; what the daemon answered, without its NUL.
+  // Sends one CONTROL live-update request and returns the reply text or error name, without the
+  // trailing NUL.
   static std::string control(support::FrameClient& client, std::vector<std::string> words);
-  // `xenstore-control live-update BINARY` with more words for -s, which oxenstored wants to be
-  // asked again and again. "OK", or what was refused.
+  // Does the same as `xenstore-control live-update BINARY`. `start_args` are extra arguments for
+  // -s, which is retried while oxenstored replies BUSY. Returns "OK" or the error message.
   static std::string live_update(support::FrameClient& client, const std::string& binary,
                                  const std::vector<std::string>& start = {});
 
   [[nodiscard]] std::string socket_path() const { return stock_.socket_path(); }
-  // Of the process that everybody knows.
+  // Returns the pid of the original process, which a hot swap preserves.
   [[nodiscard]] pid_t pid() const { return stock_.pid(); }
-  // Its wait status, once it ended.
+  // Waits for that process to exit and returns its wait status, or nullopt on timeout.
   std::optional<int> wait(std::chrono::milliseconds patience) {
     return stock_.process().wait(patience);
   }
-  // Whatever runs here: it, daemons below it, supervisors that followed.
+  // Returns all processes of this host: the original one, its daemons and any respawned
+  // supervisors.
   [[nodiscard]] std::vector<pid_t> processes() const;
-  // Everything both daemons printed.
+  // Returns the combined output of all daemons.
   [[nodiscard]] std::string output() const;
   [[nodiscard]] std::string dir() const { return dir_.path(); }
   [[nodiscard]] support::FakeMachine& machine() { return machine_; }

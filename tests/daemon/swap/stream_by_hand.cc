@@ -35,7 +35,7 @@ StreamByHand::~StreamByHand() {
 }
 
 void StreamByHand::TearDown() {
-  if (HasFailure()) std::printf("the daemon said:\n%s\n", output().c_str());
+  if (HasFailure()) std::printf("Daemon output:\n%s\n", output().c_str());
 }
 
 std::string StreamByHand::output() const { return support::contents(dir_.path() + "/output"); }

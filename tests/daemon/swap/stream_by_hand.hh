@@ -1,5 +1,5 @@
-// A stream as a C daemon might leave it, written record by record, and vxenstored started with it.
-// This process plays the daemon before.
+// Fixture that builds a state stream record by record and starts vxenstored with it. The test
+// process takes the role of the old C xenstored.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -28,29 +28,31 @@ class StreamByHand : public testing::Test {
 
   [[nodiscard]] std::string socket_path() const { return dir_.path() + "/socket"; }
   [[nodiscard]] std::string output() const;
-  // Waits for this text in output(), because another thread writes the log.
+  // Waits until output(), which is written asynchronously, contains `text`. Returns false on
+  // timeout.
   [[nodiscard]] bool says(std::string_view text) const;
 
-  // --- record by record, in the order of H8 ----------------------------------------
-  // The stream's header, GLOBAL_DATA and the ring of dom0.
+  // The following methods append records. Call them in the order that the stream requires (H8).
+
+  // Writes the stream header, GLOBAL_DATA and dom0's ring.
   void begin(protocol::migration::Version version, int event_fd);
   void put(const protocol::migration::Record& record);
-  // The guest's ring; its number in the stream. `port`: of the daemon's before.
+  // Writes the guest's ring and returns its connection ID. `port` is the old daemon's local port.
   std::uint32_t put_ring(const support::FakeGuest& guest, std::uint32_t port,
                          std::optional<std::uint64_t> unique_id = {}, std::string_view input = {});
-  // What a toolstack writes of these guests: each owns its home.
+  // Writes the nodes that a toolstack creates for these guests. Each guest owns its domain path.
   void put_homes(const std::vector<const support::FakeGuest*>& guests);
-  // Ends the stream, and starts vxenstored with it as an update of the daemon before would.
+  // Finishes the stream and starts vxenstored with it, as the old daemon would in a live update.
   void go_on(const std::vector<std::string>& options = {});
 
-  // All of that for one guest, in version 1.
+  // Writes a complete version 1 stream with one guest and starts vxenstored.
   void start(int event_fd, const support::FakeGuest& guest, std::uint32_t port,
              const std::string& input, const std::vector<std::string>& options = {});
 
-  // What the daemon before has bound; `events_` is its device, which begin() does not name by
-  // itself.
+  // Binds the guest's event channel on `events_`, as the old daemon would have, and returns the
+  // local port. The stream only refers to `events_` if the caller passes it to begin().
   std::uint32_t bind(const support::FakeGuest& guest);
-  // Kills the daemon below its supervisor: everybody goes on with the next one.
+  // Kills the daemon but not its supervisor, which restarts it. Clients stay connected.
   void kill_daemon();
 
   support::FakeMachine machine_;

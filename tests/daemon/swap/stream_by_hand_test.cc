@@ -1,5 +1,6 @@
-// A stream as a C daemon would hardly leave it: descriptors that are none, and a ring with more on
-// its way than a slot holds (H8, H9); and as one on Xen 4.21 does: with unique ids.
+// Tests with state streams that the packaged C xenstored does not normally produce: invalid
+// descriptors, a ring with more in-flight data than a slot can hold (H8, H9), and the unique domain
+// IDs of Xen 4.21.
 #include <gmock/gmock.h>
 #include <unistd.h>
 
@@ -21,7 +22,7 @@ using testing::Not;
 
 namespace wire = protocol::migration;
 
-TEST_F(StreamByHand, H8_AWrongDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
+TEST_F(StreamByHand, H8_WrongEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   machine_.create_domain(3);
   FakeGuest three(machine_.machine(), 3);
   int wrong[2] = {-1, -1};
@@ -30,7 +31,7 @@ TEST_F(StreamByHand, H8_AWrongDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
   const process::Descriptor out(wrong[1]);
   const std::string request = support::encode(
       {.type = support::kWrite, .req_id = 9, .tx_id = 0, .payload = zstrings({"half"}) + "whole"});
-  // The daemon before took ten bytes.
+  // The old daemon has consumed ten bytes.
   three.send_some(request.substr(0, 10), true);
   three.page().set(GuestPage::kReqCons, 10);
   start(in.get(), three, bind(three), request.substr(0, 10));
@@ -42,7 +43,7 @@ TEST_F(StreamByHand, H8_AWrongDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
                    " is not an event-channel device"));
 }
 
-TEST_F(StreamByHand, H8_AMissingDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
+TEST_F(StreamByHand, H8_MissingEvtchnDescriptorIsLoggedAndPortsAreRebound) {
   machine_.create_domain(3);
   FakeGuest three(machine_.machine(), 3);
   start(-1, three, bind(three), "");
@@ -51,7 +52,7 @@ TEST_F(StreamByHand, H8_AMissingDescriptorForEventsIsSaidAndPortsAreBoundAnew) {
   EXPECT_TRUE(says("rebinding the event channels: descriptor -1 is not open"));
 }
 
-TEST_F(StreamByHand, H9_ARingWithMoreOnItsWayThanASlotHoldsRestsUntilItIsIntroduced) {
+TEST_F(StreamByHand, H9_RingWithOversizedInputIsDisabledUntilReintroduced) {
   machine_.create_domain(3);
   FakeGuest three(machine_.machine(), 3);
   start(events_.get(), three, bind(three), std::string(20'000, 'x'));
@@ -67,7 +68,7 @@ TEST_F(StreamByHand, H9_ARingWithMoreOnItsWayThanASlotHoldsRestsUntilItIsIntrodu
   EXPECT_EQ(three.call(support::kWrite, zstrings({"a"}) + "1").error(), "");
 }
 
-TEST_F(StreamByHand, F7_WhoComesOnTheDomidOfOneThatDiedMeanwhileInheritsNothing) {
+TEST_F(StreamByHand, F7_DomainWithReusedDomidInheritsNothing) {
   machine_.create_domain(3);
   {
     FakeGuest before(machine_.machine(), 3);
@@ -85,9 +86,9 @@ TEST_F(StreamByHand, F7_WhoComesOnTheDomidOfOneThatDiedMeanwhileInheritsNothing)
   EXPECT_EQ(after.call(support::kWrite, zstrings({"a"}) + "1").error(), "EACCES");
 }
 
-// Bug: the stream has a unique id for each domain, and no libxenctrl tells us any: so every guest
-// was taken for dead, and its nodes were removed.
-TEST_F(StreamByHand, Bug_H9_AUniqueIdThatXenDoesNotTellUsIsNobodysDeath) {
+// Regression test: the stream had a unique ID for each domain, but libxenctrl does not report these
+// IDs. Every guest was therefore treated as destroyed, and its nodes were removed.
+TEST_F(StreamByHand, Bug_H9_UnverifiableUniqueIdDoesNotReleaseDomain) {
   machine_.create_domain(3);
   FakeGuest three(machine_.machine(), 3);
   begin(wire::Version::k1, events_.get());
@@ -106,14 +107,14 @@ TEST_F(StreamByHand, Bug_H9_AUniqueIdThatXenDoesNotTellUsIsNobodysDeath) {
     EXPECT_THAT(three.drain(20ms), testing::Contains(Event{"device", "d"}));
     kill_daemon();
   }
-  // What is said of its life is true still.
+  // The destruction of the domain must still be detected.
   machine_.destroy(3);
   EXPECT_TRUE(machine_.gone(3));
   EXPECT_TRUE(machine_.heard());
   EXPECT_EQ(support::read(dom0, "/local/domain/3"), "ENOENT");
 }
 
-TEST_F(StreamByHand, F8_AUniqueIdThatXenDoesNotTellUsIsNoProofOfLife) {
+TEST_F(StreamByHand, F8_UnverifiableUniqueIdDoesNotHideDomidReuse) {
   machine_.create_domain(3);
   {
     FakeGuest before(machine_.machine(), 3);
@@ -130,9 +131,9 @@ TEST_F(StreamByHand, F8_AUniqueIdThatXenDoesNotTellUsIsNoProofOfLife) {
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"3"})).payload, zstrings({"F"}));
 }
 
-// Bug: oxenstored lets a guest watch 4,080 letters. No reply had room for that line, so that `vxs
-// watches` asked for the same one again for ever.
-TEST_F(StreamByHand, Bug_AWatchWithALongPathIsListedLikeAnyOther) {
+// Regression test: oxenstored lets a guest watch a path of 4,080 characters. The line for that
+// watch did not fit in a reply, so `vxs watches` requested it again indefinitely.
+TEST_F(StreamByHand, Bug_ListsWatchWithLongPath) {
   machine_.create_domain(3);
   FakeGuest three(machine_.machine(), 3);
   begin(wire::Version::k1, events_.get());
@@ -154,7 +155,7 @@ TEST_F(StreamByHand, Bug_AWatchWithALongPathIsListedLikeAnyOther) {
   EXPECT_THAT(lines, Not(HasSubstr("more 0\n")));
 }
 
-TEST_F(StreamByHand, WithoutXenEventChannelsAreLetGo) {
+TEST_F(StreamByHand, ReleasesEventChannelsWhenXenIsOff) {
   machine_.create_domain(3);
   FakeGuest three(machine_.machine(), 3);
   start(events_.get(), three, bind(three), "", {"--xen", "off"});

@@ -19,7 +19,7 @@ using support::WireClient;
 using support::zstrings;
 
 void SwapFixture::TearDown() {
-  if (HasFailure()) std::printf("the daemons said:\n%s\n", output().c_str());
+  if (HasFailure()) std::printf("Daemon output:\n%s\n", output().c_str());
 }
 
 FakeGuest SwapFixture::guest(std::uint32_t domid) {

@@ -1,4 +1,5 @@
-// A packaged daemon on a fake machine, for tests that put vxenstored in its place.
+// Base fixture for hot swap tests. Each test starts with a packaged stock daemon running on a fake
+// Xen machine.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -21,7 +22,7 @@ class SwapFixture : public testing::Test {
   [[nodiscard]] support::WireClient client() const {
     return support::WireClient(host_.socket_path());
   }
-  // As dom0's toolstack does it: created, its nodes written, introduced.
+  // Creates a domain, writes its nodes and introduces it, as the toolstack does.
   support::FakeGuest guest(std::uint32_t domid);
 
   static std::string our_binary() { return StockHost::our_binary(); }
@@ -34,26 +35,29 @@ class SwapFixture : public testing::Test {
     return StockHost::live_update(client, binary, start);
   }
 
-  // From the packaged daemon to this build, and from there to the C daemon, if the test is to go
-  // on.
+  // Swap from the stock daemon to this build, and from this build to C xenstored, respectively.
+  // Both raise a fatal test failure if the swap fails.
   void there();
   void back(const std::vector<std::string>& start = {});
 
-  // Of the process that everybody knows; what it runs, "/usr/…/xenstored".
+  // Returns the path of the executable that pid() is running.
   [[nodiscard]] std::string program() const;
-  // Its children.
+  // Returns the children of pid().
   [[nodiscard]] std::vector<pid_t> children() const;
   [[nodiscard]] pid_t pid() const { return host_.pid(); }
-  // Everything both daemons printed.
+  // Returns the combined output of all daemons.
   [[nodiscard]] std::string output() const { return host_.output(); }
-  // Waits for this text in output() behind `from`, because another thread writes the log.
+  // Waits until output(), which is written asynchronously, contains `text` at or after offset
+  // `from`. Returns false on timeout.
   [[nodiscard]] bool says(std::string_view text, std::size_t from = 0) const;
   [[nodiscard]] std::string dir() const { return host_.dir(); }
   [[nodiscard]] support::FakeMachine& machine() { return host_.machine(); }
   [[nodiscard]] StockHost& host() { return host_; }
 
+  /// Returns the error name, or "" on success.
   static std::string write(support::FrameClient& client, std::string_view path,
                            std::string_view value, std::uint32_t tx = 0);
+  /// Returns the value, or the error name on failure.
   static std::string read(support::FrameClient& client, std::string_view path,
                           std::uint32_t tx = 0);
 

@@ -1,4 +1,4 @@
-// Hot swap from a running packaged C xenstored to this build (H4..H12).
+// Tests for a hot swap from the packaged C xenstored to this build (H4..H12).
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -29,12 +29,12 @@ class TakeOver : public SwapFixture {
     WireClient requester = client();
     ASSERT_EQ(live_update(requester, our_binary(), start), "OK");
     EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
-    EXPECT_EQ(read(requester, "/tool/xenstored"), "") << "the requester's connection goes on";
+    EXPECT_EQ(read(requester, "/tool/xenstored"), "") << "the requester should stay connected";
   }
   [[nodiscard]] std::string stream() const { return dir() + "/state_dump"; }
 };
 
-TEST_F(TakeOver, H7_TheSameProcessServesTheSameConnections) {
+TEST_F(TakeOver, H7_PreservesPidConnectionsAndNodes) {
   WireClient one = client();
   ASSERT_EQ(write(one, "/a/b", "1"), "");
   ASSERT_EQ(one.call(support::kSetPerms, zstrings({"/a/b", "n0", "r3"})).error(), "");
@@ -54,12 +54,12 @@ TEST_F(TakeOver, H7_TheSameProcessServesTheSameConnections) {
   EXPECT_EQ(written, before);
 }
 
-TEST_F(TakeOver, H7_TheStreamIsRemovedOnceItIsServed) {
+TEST_F(TakeOver, H7_RemovesStateDumpOnceServing) {
   swap();
   EXPECT_TRUE(support::eventually([&] { return !std::filesystem::exists(stream()); }));
 }
 
-TEST_F(TakeOver, WhatWasTakenOverOutlivesAKill) {
+TEST_F(TakeOver, TransferredStateSurvivesDaemonKill) {
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
   ASSERT_EQ(one.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
@@ -75,7 +75,7 @@ TEST_F(TakeOver, WhatWasTakenOverOutlivesAKill) {
   }
 }
 
-TEST_F(TakeOver, WatchesStayAndFire) {
+TEST_F(TakeOver, PreservesWatches) {
   WireClient watcher = client();
   WireClient writer = client();
   ASSERT_EQ(watcher.call(support::kWatch, zstrings({"/w", "one"})).error(), "");
@@ -83,7 +83,7 @@ TEST_F(TakeOver, WatchesStayAndFire) {
   ASSERT_EQ(watcher.call(support::kWatch, zstrings({"@releaseDomain", "three"})).error(), "");
   ASSERT_EQ(watcher.drain().size(), 3U);
   swap();
-  EXPECT_THAT(watcher.drain(), IsEmpty()) << "nothing changed";
+  EXPECT_THAT(watcher.drain(), IsEmpty()) << "the swap should not fire watches";
   ASSERT_EQ(write(writer, "/w/deep/x", "1"), "");
   EXPECT_THAT(watcher.drain(20ms),
               ElementsAre(Event{"/w/deep/x", "one"}, Event{"/w/deep/x", "two"}));
@@ -91,7 +91,7 @@ TEST_F(TakeOver, WatchesStayAndFire) {
   EXPECT_EQ(watcher.call(support::kWatch, zstrings({"/w/deep", "two"})).error(), "EEXIST");
 }
 
-TEST_F(TakeOver, EventsNobodyReadAreStillDelivered) {
+TEST_F(TakeOver, DeliversUnreadEvents) {
   WireClient lazy = client();
   WireClient writer = client();
   ASSERT_EQ(lazy.call(support::kWatch, zstrings({"/e", "t"})).error(), "");
@@ -106,7 +106,7 @@ TEST_F(TakeOver, EventsNobodyReadAreStillDelivered) {
   }
 }
 
-TEST_F(TakeOver, H9_HalfARequestIsCompleted) {
+TEST_F(TakeOver, H9_CompletesPartialRequest) {
   const std::string frame = support::encode(
       {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/half"}) + "whole"});
   std::vector<WireClient> clients;
@@ -126,7 +126,7 @@ TEST_F(TakeOver, H9_HalfARequestIsCompleted) {
   }
 }
 
-TEST_F(TakeOver, H5_AnOpenTransactionIsWaitedFor) {
+TEST_F(TakeOver, H5_WaitsForOpenTransaction) {
   WireClient owner = client();
   const auto start = owner.call(support::kTransactionStart, zstrings({""}));
   const auto tx = static_cast<std::uint32_t>(std::stoul(start.payload));
@@ -140,7 +140,7 @@ TEST_F(TakeOver, H5_AnOpenTransactionIsWaitedFor) {
   EXPECT_EQ(read(owner, "/t"), "1");
 }
 
-TEST_F(TakeOver, H5_AForcedUpdateLosesTransactionsAndTheirIds) {
+TEST_F(TakeOver, H5_ForcedUpdateDropsTransactionsAndDoesNotReuseIds) {
   WireClient owner = client();
   const auto start = owner.call(support::kTransactionStart, zstrings({""}));
   const auto old = static_cast<std::uint32_t>(std::stoul(start.payload));
@@ -153,7 +153,7 @@ TEST_F(TakeOver, H5_AForcedUpdateLosesTransactionsAndTheirIds) {
   EXPECT_EQ(read(owner, "/lost"), "ENOENT");
 }
 
-TEST_F(TakeOver, GuestsOnRingsGoOn) {
+TEST_F(TakeOver, PreservesGuestRings) {
   FakeGuest kernel(machine().machine(), 0);
   FakeGuest three = guest(3);
   FakeGuest seven = guest(7);
@@ -171,14 +171,14 @@ TEST_F(TakeOver, GuestsOnRingsGoOn) {
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif", "0"), "");
   EXPECT_THAT(three.drain(50ms), ElementsAre(Event{"device/vif", "d"}));
   EXPECT_EQ(dom0.call(support::kIsDomainIntroduced, zstrings({"7"})).payload, zstrings({"T"}));
-  EXPECT_THAT(dom0.drain(), IsEmpty()) << "nobody died";
+  EXPECT_THAT(dom0.drain(), IsEmpty()) << "no domain was destroyed";
   machine().destroy(7);
   EXPECT_TRUE(machine().gone(7));
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
   EXPECT_EQ(read(dom0, "/local/domain/7"), "ENOENT");
 }
 
-TEST_F(TakeOver, ANewGuestIsIntroducedAfterwards) {
+TEST_F(TakeOver, CanIntroduceGuestAfterSwap) {
   swap();
   FakeGuest four = guest(4);
   EXPECT_EQ(write(four, "x", "1"), "");

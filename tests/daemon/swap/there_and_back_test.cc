@@ -1,4 +1,5 @@
-// From a C xenstored to this build and back (H4..H7): clients and guests check what they are told.
+// Tests that swap from C xenstored to this build and back, and check the replies and watch events
+// that clients and guests receive (H4..H7).
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -37,11 +38,12 @@ class ThereAndBack : public SwapFixture {
   static std::string end(FrameClient& client, std::uint32_t tx) {
     return client.call(support::kTransactionEnd, zstrings({"T"}), tx).error();
   }
-  // Waits until this build has opened the file of a `live-update -s` whose answer is not awaited.
+  // Waits until vxenstored has opened the new binary, after a `live-update -s` that was sent
+  // without waiting for the reply.
   [[nodiscard]] bool update_has_begun() const { return says("(not vxenstored)"); }
 };
 
-TEST_F(ThereAndBack, H7_TheProcessItsClientsAndTheStoreStay) {
+TEST_F(ThereAndBack, H7_PreservesPidConnectionsAndNodes) {
   WireClient one = client();
   WireClient watcher = client();
   const pid_t before = pid();
@@ -68,7 +70,7 @@ TEST_F(ThereAndBack, H7_TheProcessItsClientsAndTheStoreStay) {
   EXPECT_EQ(written, before);
 }
 
-TEST_F(ThereAndBack, H9_HalfARequestIsCompleted) {
+TEST_F(ThereAndBack, H9_CompletesPartialRequest) {
   there();
   const std::string frame = support::encode(
       {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/half"}) + "whole"});
@@ -87,8 +89,9 @@ TEST_F(ThereAndBack, H9_HalfARequestIsCompleted) {
   }
 }
 
-// The C daemon carries out whole requests of a stream in the order of a stack.
-TEST_F(ThereAndBack, RepliesNobodyReadComeWholeAndInOrder) {
+// C xenstored executes complete requests from a state stream in reverse order, which must not
+// reorder the replies.
+TEST_F(ThereAndBack, DeliversUnreadRepliesIntactAndInOrder) {
   there();
   WireClient lazy = client();
   const std::string value(3000, 'v');
@@ -101,7 +104,7 @@ TEST_F(ThereAndBack, RepliesNobodyReadComeWholeAndInOrder) {
   }
   WireClient writer = client();
   for (int i = 0; i < 20; ++i) ASSERT_EQ(write(writer, "/e/" + std::to_string(i), "x"), "");
-  // The C daemon waits for who does not read: somebody has to.
+  // C xenstored blocks on a client that does not read, so read from another thread.
   std::thread reader([&] {
     std::this_thread::sleep_for(300ms);
     for (std::uint32_t i = 1; i <= kRequests; ++i) {
@@ -119,7 +122,7 @@ TEST_F(ThereAndBack, RepliesNobodyReadComeWholeAndInOrder) {
   }
 }
 
-TEST_F(ThereAndBack, H5_LongTransactionsAreWaitedForAndNamed) {
+TEST_F(ThereAndBack, H5_WaitsForAndReportsLongTransactions) {
   there();
   WireClient owner = client();
   const auto tx = begin(owner);
@@ -133,8 +136,8 @@ TEST_F(ThereAndBack, H5_LongTransactionsAreWaitedForAndNamed) {
   EXPECT_EQ(read(owner, "/t"), "1");
 }
 
-// Bug: it was started, ended at once, and with it all connections.
-TEST_F(ThereAndBack, Bug_H4_AProgramThatTakesOverNothingIsRefused) {
+// Regression test: the program was executed and exited immediately, which closed all connections.
+TEST_F(ThereAndBack, Bug_H4_RejectsBinaryThatCannotTakeOver) {
   there();
   WireClient requester = client();
   for (const std::string& file : {support::xen_program("oxenstored"), std::string("/bin/true")}) {
@@ -147,9 +150,9 @@ TEST_F(ThereAndBack, Bug_H4_AProgramThatTakesOverNothingIsRefused) {
   EXPECT_EQ(read(requester, "/t"), "1");
 }
 
-// Bug: of a script anything was believed. /usr/sbin/oxenstored of Debian, which starts what its
-// name says, left the host without a store.
-TEST_F(ThereAndBack, Bug_H4_AScriptIsRefusedAndTheProgramItselfNamed) {
+// Regression test: scripts were accepted without validation. Debian's /usr/sbin/oxenstored, a
+// wrapper that starts the program of the same name, left the host without xenstore.
+TEST_F(ThereAndBack, Bug_H4_RejectsScriptAndSuggestsBinary) {
   there();
   WireClient requester = client();
   ASSERT_EQ(write(requester, "/t", "1"), "");
@@ -166,7 +169,7 @@ TEST_F(ThereAndBack, Bug_H4_AScriptIsRefusedAndTheProgramItselfNamed) {
   EXPECT_EQ(read(requester, "/t"), "1");
 }
 
-TEST_F(ThereAndBack, H4_AFileThatIsReplacedWhileTransactionsAreWaitedForIsNotStarted) {
+TEST_F(ThereAndBack, H4_RejectsFileReplacedWhileWaitingForTransactions) {
   there();
   const std::string file = dir() + "/xenstored";
   const std::string other = dir() + "/oxenstored";
@@ -188,7 +191,7 @@ TEST_F(ThereAndBack, H4_AFileThatIsReplacedWhileTransactionsAreWaitedForIsNotSta
   back();
 }
 
-TEST_F(ThereAndBack, H5_AForcedUpdateLosesTransactions) {
+TEST_F(ThereAndBack, H5_ForcedUpdateDropsTransactions) {
   there();
   WireClient owner = client();
   const auto tx = begin(owner);
@@ -198,7 +201,7 @@ TEST_F(ThereAndBack, H5_AForcedUpdateLosesTransactions) {
   EXPECT_EQ(read(owner, "/t"), "ENOENT");
 }
 
-TEST_F(ThereAndBack, H6_TransactionsThatWouldBeginMeanwhileBeginAfterwards) {
+TEST_F(ThereAndBack, H6_DefersNewTransactionsUntilAfterUpdate) {
   there();
   WireClient owner = client();
   WireClient other = client();
@@ -211,7 +214,7 @@ TEST_F(ThereAndBack, H6_TransactionsThatWouldBeginMeanwhileBeginAfterwards) {
   other.send(
       {.type = support::kTransactionStart, .req_id = 9, .tx_id = 0, .payload = zstrings({""})});
   EXPECT_FALSE(other.receive(200ms).has_value());
-  EXPECT_EQ(write(owner, "/t", "1", tx), "") << "who has one goes on";
+  EXPECT_EQ(write(owner, "/t", "1", tx), "") << "an open transaction should not be blocked";
   const auto second = begin(owner);
   EXPECT_EQ(end(owner, second), "");
   EXPECT_EQ(end(owner, tx), "");
@@ -226,7 +229,7 @@ TEST_F(ThereAndBack, H6_TransactionsThatWouldBeginMeanwhileBeginAfterwards) {
   EXPECT_EQ(read(owner, "/t"), "1");
 }
 
-TEST_F(ThereAndBack, H4_AnAbortedUpdateLetsTransactionsBegin) {
+TEST_F(ThereAndBack, H4_AbortedUpdateResumesDeferredTransactions) {
   there();
   WireClient owner = client();
   WireClient other = client();
@@ -240,13 +243,13 @@ TEST_F(ThereAndBack, H4_AnAbortedUpdateLetsTransactionsBegin) {
     other.send(
         {.type = support::kTransactionStart, .req_id = 9, .tx_id = 0, .payload = zstrings({""})});
     EXPECT_FALSE(other.receive(100ms).has_value());
-  }  // its end ends the session
+  }  // Closing the connection aborts the update.
   EXPECT_EQ(other.reply().req_id, 9U);
   EXPECT_EQ(end(owner, tx), "");
   EXPECT_EQ(program(), std::filesystem::canonical(our_binary()).string());
 }
 
-TEST_F(ThereAndBack, GuestsOnRingsGoOn) {
+TEST_F(ThereAndBack, PreservesGuestRings) {
   FakeGuest kernel(machine().machine(), 0);
   FakeGuest three = guest(3);
   FakeGuest seven = guest(7);
@@ -264,7 +267,7 @@ TEST_F(ThereAndBack, GuestsOnRingsGoOn) {
       EXPECT_EQ(read(seven, "/local/domain/3/name"), "EACCES");
       ASSERT_EQ(write(dom0, "/local/domain/3/device/vif", value), "");
       EXPECT_THAT(three.drain(50ms), ElementsAre(Event{"device/vif", "d"}));
-      EXPECT_THAT(dom0.drain(), IsEmpty()) << "nobody died";
+      EXPECT_THAT(dom0.drain(), IsEmpty()) << "no domain was destroyed";
     }
   }
   machine().destroy(7);
@@ -272,11 +275,12 @@ TEST_F(ThereAndBack, GuestsOnRingsGoOn) {
   EXPECT_THAT(dom0.drain(100ms), ElementsAre(Event{"@releaseDomain", "r"}));
 }
 
-/// Of a C daemon: features came with version 2 of the stream, in Xen 4.21.
+/// Returns whether C xenstored supports feature requests, which Xen 4.21 added together with stream
+/// version 2.
 bool has_features(WireClient stock) { return !stock.call(support::kGetFeature, "").is_error(); }
 
-// A C daemon ends itself over a version that it does not read.
-TEST_F(ThereAndBack, H4_AVersionThatTheOtherDaemonDoesNotReadIsRefused) {
+// C xenstored exits if it is given a stream version that it does not support.
+TEST_F(ThereAndBack, H4_RejectsUnsupportedStreamVersion) {
   const char* const next = has_features(client()) ? "3" : "2";
   there();
   WireClient one = client();
@@ -292,8 +296,9 @@ TEST_F(ThereAndBack, H4_AVersionThatTheOtherDaemonDoesNotReadIsRefused) {
   EXPECT_EQ(read(one, "/a"), "1");
 }
 
-// dom0's kernel relays who cannot open the socket (A24), and so does xenstore-control ask then.
-TEST_F(ThereAndBack, H4_A24_TheRingOfDom0sKernelCanAskForBoth) {
+// dom0's kernel relays requests for clients that cannot open the socket (A24), which may include
+// xenstore-control.
+TEST_F(ThereAndBack, H4_A24_Dom0KernelRingCanRequestBothSwaps) {
   FakeGuest kernel(machine().machine(), 0);
   FakeGuest three = guest(3);
   for (int round = 0; round < 2; ++round) {
@@ -303,12 +308,12 @@ TEST_F(ThereAndBack, H4_A24_TheRingOfDom0sKernelCanAskForBoth) {
     EXPECT_EQ(live_update(kernel, stock_binary()), "OK");
     EXPECT_EQ(read(kernel, "/a"), "ours");
     EXPECT_EQ(program(), stock_binary());
-    EXPECT_FALSE(kernel.receive(20ms).has_value()) << "one reply too many";
+    EXPECT_FALSE(kernel.receive(20ms).has_value()) << "unexpected extra reply";
     EXPECT_EQ(write(three, "x", "1"), "");
   }
 }
 
-TEST_F(ThereAndBack, H5_TheRequestersOwnTransactionIsNotWaitedFor) {
+TEST_F(ThereAndBack, H5_RejectsRequesterWithOpenTransaction) {
   there();
   FakeGuest kernel(machine().machine(), 0);
   WireClient socket = client();
@@ -321,7 +326,7 @@ TEST_F(ThereAndBack, H5_TheRequestersOwnTransactionIsNotWaitedFor) {
   EXPECT_EQ(live_update(kernel, stock_binary()), "OK");
 }
 
-TEST_F(ThereAndBack, H8_WhatTheCDaemonCannotCarryIsLoggedByConnectionAndDomain) {
+TEST_F(ThereAndBack, H8_LogsUntransferredStateByConnectionAndDomain) {
   const std::size_t of_dom0 = has_features(client()) ? 1 : 0;
   there();
   WireClient dom0 = client();
@@ -361,16 +366,17 @@ TEST_F(ThereAndBack, H8_WhatTheCDaemonCannotCarryIsLoggedByConnectionAndDomain) 
           "not transferred: dom3: the quota nodes = 7 requires C xenstored 4.22 or later",
           "not transferred: all domains: the quota watches = 50 requires C xenstored 4.22 or later",
           "not transferred: dom4: the feature setting (6) is lost",
-          "not transferred: dom5: feature and quota settings are lost because the domain has no ring "
+          "not transferred: dom5: feature and quota settings are lost because the domain has no "
+          "ring "
           "and owns no nodes"));
   EXPECT_THAT(output(), HasSubstr(", not transferred: " + std::to_string(6 + of_dom0) + ")"));
-  // And so it is.
+  // Check that the watch has indeed lost its depth.
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif/0", ""), "");
   EXPECT_THAT(three.drain(50ms), testing::UnorderedElementsAre(Event{"device/vif/0", "d"},
                                                                Event{"device/vif/0", "deep"}));
 }
 
-TEST_F(ThereAndBack, WhatWasHandedOverIsNotFoundByALaterStart) {
+TEST_F(ThereAndBack, LaterStartDoesNotRecoverHandedOverState) {
   there();
   WireClient one = client();
   ASSERT_EQ(write(one, "/old", "1"), "");
@@ -393,7 +399,7 @@ TEST_F(ThereAndBack, WhatWasHandedOverIsNotFoundByALaterStart) {
   EXPECT_TRUE(later.wait(support::kPatience).has_value());
 }
 
-TEST_F(ThereAndBack, AProgramThatCannotBeRunCostsAPauseAndSaysSo) {
+TEST_F(ThereAndBack, ExecFailureIsReportedAndServiceResumes) {
   there();
   const std::string garbage = dir() + "/garbage";
   std::ofstream(garbage) << "\x7f"
@@ -405,7 +411,7 @@ TEST_F(ThereAndBack, AProgramThatCannotBeRunCostsAPauseAndSaysSo) {
   EXPECT_EQ(live_update(requester, garbage), "Error activating new binary.");
   EXPECT_EQ(read(one, "/a"), "1");
   EXPECT_EQ(write(one, "/a", "2"), "");
-  // What was prepared for the other program is no checkpoint that killed the daemon.
+  // The checkpoint staged for the handover must not be mistaken for one that crashed the daemon.
   EXPECT_THAT(output(), Not(HasSubstr("crashed while writing a checkpoint")));
   back();
   EXPECT_EQ(read(one, "/a"), "2");

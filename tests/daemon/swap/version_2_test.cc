@@ -1,5 +1,6 @@
-// Hot swaps with a stream of version 2, as C daemons since 4.21 write and read it: what only it
-// carries works afterwards, for the guests and clients it was set for (H8..H11).
+// Tests for hot swaps with stream version 2, which C xenstored supports since Xen 4.21. The
+// settings that only this version carries must still apply to the same guests and clients after the
+// swap (H8..H11).
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <sys/socket.h>
@@ -41,12 +42,13 @@ std::string quota(FrameClient& dom0, std::initializer_list<std::string_view> wor
   return dom0.call(support::kGetQuota, zstrings(words)).payload.c_str();
 }
 
-// --- from the C daemon -------------------------------------------------------
+// --- Swap from C xenstored ---------------------------------------------------
 
-// What xenstored 4.22 says of each domain (A19).
+// The features that xenstored 4.22 records for each domain (A19).
 constexpr std::uint32_t kItsFeatures = 14;
 
-// Guests 3 and 4 and a client of the socket, as that daemon had them.
+// Starts vxenstored from a stream like that of xenstored 4.22, with guests 3 and 4 and one socket
+// client.
 class FromVersion2 : public StreamByHand {
  protected:
   void SetUp() override {
@@ -69,7 +71,7 @@ class FromVersion2 : public StreamByHand {
     put(wire::Connection{.id = socket, .spec = wire::SocketSpec{.fd = accepted.get()}});
     put(wire::Watch{.connection = socket, .path = "/tool", .token = "t", .depth = 0});
     put_homes({&*three_, &*four_});
-    // It names every quota of every domain; and one that nobody here knows.
+    // xenstored 4.22 lists the quotas of every domain. One of these is unknown to vxenstored.
     constexpr std::array kOfThree{wire::QuotaValue{.name = "nodes", .value = 2},
                                   wire::QuotaValue{.name = "watches", .value = 2},
                                   wire::QuotaValue{.name = "of-tomorrow", .value = 1}};
@@ -85,7 +87,7 @@ class FromVersion2 : public StreamByHand {
   std::optional<WireClient> client_;
 };
 
-TEST_F(FromVersion2, H11_WatchesFireAsDeepAsTheyDid) {
+TEST_F(FromVersion2, H11_PreservesWatchDepth) {
   WireClient dom0(socket_path());
   for (const char* const daemon : {"the first", "the next"}) {
     SCOPED_TRACE(daemon);
@@ -97,16 +99,17 @@ TEST_F(FromVersion2, H11_WatchesFireAsDeepAsTheyDid) {
     for (const char* const path : {"/tool/a", "/tool"}) ASSERT_EQ(write(dom0, path, daemon), "");
     EXPECT_THAT(client_->drain(20ms), ElementsAre(Event{"/tool", "t"}));
     kill_daemon();
-    // After a kill each watch may hear again of what was on its way (D14).
+    // After a crash, in-flight watch events may be delivered again (D14).
     ASSERT_EQ(read(dom0, "/tool"), daemon);
     (void)three_->drain(20ms);
     (void)client_->drain(20ms);
   }
 }
 
-TEST_F(FromVersion2, H10_GuestsHaveTheFeaturesTheyHad) {
+TEST_F(FromVersion2, H10_PreservesGuestFeatures) {
   EXPECT_EQ(watch(*three_, {"a", "t", "1"}), "");
-  EXPECT_EQ(watch(*four_, {"a", "t", "1"}), "EINVAL") << "depth is not among them";
+  EXPECT_EQ(watch(*four_, {"a", "t", "1"}), "EINVAL")
+      << "dom4 does not have the watch depth feature";
   EXPECT_EQ(watch(*four_, {"a", "t"}), "");
   EXPECT_EQ(three_->call(support::kGetFeature, "").payload, zstrings({"14"}));
   EXPECT_EQ(four_->call(support::kGetFeature, "").payload, zstrings({"2"}));
@@ -114,12 +117,12 @@ TEST_F(FromVersion2, H10_GuestsHaveTheFeaturesTheyHad) {
   EXPECT_EQ(four_->page().get(GuestPage::kFeatures), 2U);
 }
 
-TEST_F(FromVersion2, H10_QuotasOfADomainHoldForIt) {
+TEST_F(FromVersion2, H10_PreservesPerDomainQuotas) {
   WireClient dom0(socket_path());
   for (const char* const daemon : {"the first", "the next"}) {
     SCOPED_TRACE(daemon);
     EXPECT_EQ(quota(dom0, {"3", "nodes"}), "2");
-    EXPECT_EQ(write(*three_, "one", ""), "") << "with its home that is two";
+    EXPECT_EQ(write(*three_, "one", ""), "") << "second node, counting the domain path";
     EXPECT_EQ(write(*three_, "two", ""), "ENOSPC");
     for (const char* const path : {"one", "two", "three", "four"}) {
       EXPECT_EQ(write(*four_, path, ""), "");
@@ -130,7 +133,7 @@ TEST_F(FromVersion2, H10_QuotasOfADomainHoldForIt) {
   EXPECT_EQ(watch(*three_, {"b", "t"}), "ENOSPC");
 }
 
-TEST_F(FromVersion2, H10_QuotasOfAllDomainsHoldForThoseThatCome) {
+TEST_F(FromVersion2, H10_GlobalQuotasApplyToNewDomains) {
   WireClient dom0(socket_path());
   EXPECT_EQ(quota(dom0, {"nodes"}), "4");
   machine_.create_domain(5);
@@ -141,12 +144,12 @@ TEST_F(FromVersion2, H10_QuotasOfAllDomainsHoldForThoseThatCome) {
   EXPECT_EQ(write(five, "four", ""), "ENOSPC");
 }
 
-// xenstored 4.22 names each quota of all domains and of every one, whoever set it or not.
+// xenstored 4.22 lists every quota, both globally and for each domain, even if it was never set.
 class From422 : public StreamByHand {};
 
-// Bug: all of them were taken as set by hand: what was configured counted for nobody, and a
-// give-back said of each that it was lost.
-TEST_F(From422, Bug_H10_AQuotaThatNobodySetIsWhatIsConfigured) {
+// Regression test: all of these quotas were treated as explicitly set. They overrode the
+// configuration, and a later handover reported each of them as lost.
+TEST_F(From422, Bug_H10_DefaultQuotasDoNotOverrideConfiguration) {
   machine_.create_domain(3);
   FakeGuest three(machine_.machine(), 3);
   std::vector<wire::QuotaValue> unset;
@@ -165,7 +168,7 @@ TEST_F(From422, Bug_H10_AQuotaThatNobodySetIsWhatIsConfigured) {
   WireClient dom0(socket_path());
   EXPECT_EQ(quota(dom0, {"nodes"}), "500");
   EXPECT_EQ(quota(dom0, {"3", "nodes"}), "500");
-  EXPECT_EQ(quota(dom0, {"3", "watches"}), "7") << "this one was set";
+  EXPECT_EQ(quota(dom0, {"3", "watches"}), "7") << "this quota was set explicitly";
   const std::string file = dir_.path() + "/exported";
   support::Command command;
   command.argv = {support::required_env("VXS_BUILD_DIR") + "/tools/vxs", "export",
@@ -181,10 +184,10 @@ TEST_F(From422, Bug_H10_AQuotaThatNobodySetIsWhatIsConfigured) {
   EXPECT_THAT(lines, ElementsAre(HasSubstr("dom3: the quota watches = 7")));
 }
 
-// --- to the C daemon ---------------------------------------------------------
+// --- Swap to C xenstored -----------------------------------------------------
 
-// `stand_in_for_422`, which is started in the place of a C daemon, writes down what it finds by
-// upstream's document, and becomes this build again.
+// Swaps to `stand_in_for_422` instead of C xenstored. That program parses the stream according to
+// the upstream specification, saves the results in found.json, and executes this build again.
 class ToVersion2 : public SwapFixture {
  protected:
   static std::string stand_in() {
@@ -196,8 +199,8 @@ class ToVersion2 : public SwapFixture {
   }
 };
 
-// CVE-2026-79607: a guest that had set a watch with a depth ended the C daemon that follows.
-TEST_F(ToVersion2, J28_H11_FeaturesAndQuotasComeBackAndAWatchWithADepthEndsNobody) {
+// CVE-2026-79607: a guest could crash the new C xenstored by setting a watch with a depth.
+TEST_F(ToVersion2, J28_H11_TransfersFeaturesAndQuotasButDropsWatchDepth) {
   there();
   WireClient dom0 = client();
   machine().create_domain(4);
@@ -225,14 +228,15 @@ TEST_F(ToVersion2, J28_H11_FeaturesAndQuotasComeBackAndAWatchWithADepthEndsNobod
     EXPECT_THAT(output(), HasSubstr(std::string(lost) + " loses its depth"));
   }
   EXPECT_EQ(stream["quotas"], json::parse(R"({"watches": 50})"));
-  // No C daemon lets guests connect anew: the stream says what their pages do.
+  // C xenstored does not support ring reconnection, so that bit is cleared both in the stream and
+  // in the ring pages.
   EXPECT_EQ(stream["domains"]["3"], json::parse(R"({"features": 14, "quotas": {"nodes": 4}})"));
   EXPECT_EQ(stream["domains"]["4"], json::parse(R"({"features": 2, "quotas": {}})"));
 
   EXPECT_EQ(read(dom0, "/"), "");
   EXPECT_EQ(three.page().get(GuestPage::kFeatures), 14U);
   EXPECT_EQ(four.page().get(GuestPage::kFeatures), 2U);
-  EXPECT_EQ(write(three, "one", ""), "") << "with its home and store/port that is four";
+  EXPECT_EQ(write(three, "one", ""), "") << "fourth node, after the domain path and store/port";
   EXPECT_EQ(write(three, "two", ""), "ENOSPC");
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif/0", ""), "");
   ASSERT_EQ(write(dom0, "/local/domain/3/device/vif", ""), "");
