@@ -12,7 +12,7 @@ namespace {
 constexpr std::uint32_t kDriver = 7;
 constexpr int kDevices = 20;
 
-/// The parameter is the backend's domain.
+/// The test parameter is the domid of the backend domain.
 class Backend : public Abuse, public testing::WithParamInterface<std::uint32_t> {
  protected:
   void SetUp() override {
@@ -72,7 +72,7 @@ TEST_P(Backend, Bug_D15_BusyKernelReceivesEveryDevice) {
   EXPECT_EQ(status(dom0(), "expired-events"), 0);
 }
 
-TEST_P(Backend, Bug_G5_FloodBelowAFrontendsStateHidesNoDevice) {
+TEST_P(Backend, Bug_G5_FloodBelowFrontendStateHidesNoDevice) {
   for (int i = 0; i < kDevices; ++i) {
     add_device(i);
     FakeGuest& flooder = guest(kBad);

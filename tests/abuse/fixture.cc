@@ -14,10 +14,10 @@ constexpr bool kMeasures = false;
 constexpr bool kMeasures = true;
 #endif
 
-/// What abuse does to others it does in each round; what the machine's other work does, in some.
+/// An attack affects every round of measurement, whereas unrelated load affects only some.
 constexpr int kRounds = 5;
 
-/// 10 times what it is alone and 1 ms; ten times that unless VXS_BARS=1 asks for the bar itself.
+/// Returns 10 times the baseline plus 1 ms. The limit is relaxed tenfold unless VXS_BARS=1.
 Latency limit_of(const Latency& alone) {
   const int factor = std::getenv("VXS_BARS") != nullptr ? 1 : 10;
   const auto limit = [&](microseconds time) { return factor * (10 * time + milliseconds(1)); };
@@ -28,7 +28,7 @@ bool within(const Latency& limit, const Latency& beside) {
   return beside.median <= limit.median && beside.p99 <= limit.p99;
 }
 
-/// What the scheduler says of a thread: how long it ran, and how long it was ready to and did not.
+/// Scheduler statistics of a thread: its time on a CPU and its time waiting on a run queue.
 struct Scheduled {
   microseconds ran{};
   microseconds waited{};
@@ -76,14 +76,14 @@ void Abuse::TearDown() {
     destroy(domids);
     for (const std::uint32_t domid : domids) rm(dom0(), home(domid));
     EXPECT_EQ(control(dom0(), {"check"}), "OK");
-    EXPECT_EQ(status(dom0(), "nodes"), nodes_before_) << "nodes were left over";
-    EXPECT_EQ(status(dom0(), "watches"), watches_before_) << "watches were left over";
-    EXPECT_EQ(status(dom0(), "transactions"), 0) << "transactions were left over";
-    EXPECT_EQ(daemon_->terminate(), 0) << "it did not end in order";
+    EXPECT_EQ(status(dom0(), "nodes"), nodes_before_) << "nodes were leaked";
+    EXPECT_EQ(status(dom0(), "watches"), watches_before_) << "watches were leaked";
+    EXPECT_EQ(status(dom0(), "transactions"), 0) << "transactions were leaked";
+    EXPECT_EQ(daemon_->terminate(), 0) << "the daemon did not shut down cleanly";
   } catch (const std::exception& error) {
     ADD_FAILURE() << error.what();
   }
-  if (HasFailure()) std::printf("the daemon's log:\n%s\n", daemon_->output().c_str());
+  if (HasFailure()) std::printf("daemon log:\n%s\n", daemon_->output().c_str());
 }
 
 void Abuse::make_home(std::uint32_t domid) {
@@ -110,7 +110,7 @@ void Abuse::destroy(const std::vector<std::uint32_t>& domids) {
     guests_.erase(domid);
   }
   EXPECT_TRUE(machine_.heard());
-  // The daemon serves requests while it cleans up (docs/abuse.md, G7).
+  // The daemon serves requests while it cleans up (docs/internals/security-tests.md, G7).
   for (const std::uint32_t domid : domids) {
     const auto is_released = [&] {
       return ask(toolstack(), kIsDomainIntroduced, {std::to_string(domid)}) == zstrings({"F"});
@@ -148,8 +148,8 @@ Latency Abuse::latency(FrameClient& client, const std::string& path, int samples
     const Scheduled self_after = scheduled("thread-self");
     const auto server_waited = server_after.waited - server_before.waited;
     const auto waited = server_waited + self_after.waited - self_before.waited;
-    // Both may have waited at one time: what the daemon worked is the least it can have been. The
-    // kernel counts that once in 4 ms, so it may contain what the daemon did before.
+    // The two waits may overlap, so use the daemon's CPU time as a lower bound. The kernel updates
+    // that counter only every 4 ms, so it may include earlier work and has to be capped.
     const auto worked = std::min(server_after.ran - server_before.ran, took - server_waited);
     times.push_back(std::max(took - waited, worked));
   }
@@ -166,9 +166,9 @@ void Abuse::demand_short_waits() {
                                                           {&good(), "key"}};
   for (const auto& [reader, path] : readers) {
     const Latency beside = latency(*reader, path, kReads);
-    std::printf("  %s: median %ld us, p99 %ld, longest %ld\n", reader == &dom0() ? "dom0" : "guest",
-                static_cast<long>(beside.median.count()), static_cast<long>(beside.p99.count()),
-                static_cast<long>(beside.longest.count()));
+    std::printf("  %s: median %ld us, p99 %ld us, max %ld us\n",
+                reader == &dom0() ? "dom0" : "guest", static_cast<long>(beside.median.count()),
+                static_cast<long>(beside.p99.count()), static_cast<long>(beside.longest.count()));
     if (!kMeasures) continue;
     EXPECT_LT(beside.p99, factor * milliseconds(2));
     EXPECT_LT(beside.longest, factor * milliseconds(10));
@@ -188,7 +188,7 @@ Latency Abuse::best_latency(FrameClient& client, const std::string& path, const 
 
 void Abuse::demand_within(const char* who, const Latency& alone, const Latency& beside,
                           const Latency& limit) {
-  std::printf("  %s: median %ld us alone, %ld beside; p99 %ld us alone, %ld beside\n", who,
+  std::printf("  %s: median %ld us idle, %ld us loaded; p99 %ld us idle, %ld us loaded\n", who,
               static_cast<long>(alone.median.count()), static_cast<long>(beside.median.count()),
               static_cast<long>(alone.p99.count()), static_cast<long>(beside.p99.count()));
   if (kMeasures) {
@@ -205,7 +205,7 @@ long Abuse::beside(const std::function<void()>& act, long memory_bound) {
     try {
       for (; !stop; ++acts) act();
     } catch (const WireError& error) {
-      std::printf("  the acts end: %s\n", error.what());
+      std::printf("  attack stopped: %s\n", error.what());
     }
     ended = true;
   });
@@ -218,14 +218,14 @@ long Abuse::beside(const std::function<void()>& act, long memory_bound) {
     dom0_beside = best_latency(dom0(), home(kGood, "/key"), dom0_limit);
     good_beside = best_latency(good(), "key", good_limit);
   } catch (const WireError& error) {
-    ADD_FAILURE() << "others are not served: " << error.what();
+    ADD_FAILURE() << "other clients were not served: " << error.what();
   }
   stop = true;
   thread.join();
   demand_within("dom0", dom0_alone_, dom0_beside, dom0_limit);
   demand_within("guest", good_alone_, good_beside, good_limit);
   const long grown = memory() - memory_before;
-  std::printf("  %ld acts; memory %+ld KiB\n", acts.load(), grown / kKiB);
+  std::printf("  %ld iterations; memory %+ld KiB\n", acts.load(), grown / kKiB);
   if (kMeasures) {
     EXPECT_LE(grown, memory_bound);
   }

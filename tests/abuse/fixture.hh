@@ -1,6 +1,6 @@
-// A host under attack: a fake machine, vxenstored on it as a process of its own, dom0 on the
-// socket, a guest that behaves and guests that do not. What is measured and demanded is said in
-// docs/abuse.md.
+// Fixture for tests that attack the daemon. It provides a fake Xen machine, a vxenstored process, a
+// dom0 socket client, a well-behaved guest and any number of malicious guests.
+// docs/internals/security-tests.md describes the measurements and their limits.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -24,7 +24,7 @@
 
 namespace vxs::abuse {
 
-using namespace support;  // message types, guests and the process, which every test names
+using namespace support;  // every test uses the message types and the guest classes
 using std::chrono::microseconds;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
@@ -33,7 +33,7 @@ using std::chrono::steady_clock;
 constexpr long kKiB = 1024;
 constexpr long kMiB = 1024 * kKiB;
 
-/// How long READs took, without the time in which either side waited for a processor.
+/// READ latency, excluding the time that the client or the daemon spent waiting for a CPU.
 struct Latency {
   microseconds median{};
   microseconds p99{};
@@ -42,60 +42,63 @@ struct Latency {
 
 class Abuse : public testing::Test {
  protected:
-  /// The domain of the guest that behaves, and the first that does not.
+  /// The domids of the well-behaved guest and of the first malicious guest.
   static constexpr std::uint32_t kGood = 1;
   static constexpr std::uint32_t kBad = 2;
 
-  /// `args` for the daemon's command line.
+  /// `args` are added to the daemon's command line.
   explicit Abuse(std::vector<std::string> args = {});
-  /// Starts the daemon and the good guest, and measures what it and dom0 get while nobody else is
-  /// there.
+  /// Starts the daemon and the good guest, and measures the baseline latency of that guest and
+  /// dom0.
   void SetUp() override;
-  /// Destroys every guest and demands: the daemon is alive, CONTROL check is OK, and no node,
-  /// watch, transaction or domain is left of them.
+  /// Destroys all guests. Then checks that the daemon is still running, that CONTROL check returns
+  /// OK, and that no nodes, watches, transactions or domains have leaked.
   void TearDown() override;
 
-  /// A domain with a home of its own, as a toolstack makes it, introduced. Uses toolstack().
+  /// Creates a domain and its domain path as a toolstack would, and introduces it. Uses the
+  /// toolstack() connection.
   FakeGuest& add_guest(std::uint32_t domid);
-  /// The home, and what else a guest's domid needs before INTRODUCE.
+  /// Creates /local/domain/<domid>, owned by the guest, as required before INTRODUCE.
   void make_home(std::uint32_t domid);
   [[nodiscard]] FakeGuest& guest(std::uint32_t domid) { return *guests_.at(domid); }
   [[nodiscard]] FakeGuest& good() { return guest(kGood); }
   [[nodiscard]] WireClient& dom0() { return *dom0_; }
-  /// A second socket, for the thread of beside()'s acts.
+  /// A second dom0 connection, for use on the attack thread of measure_during().
   [[nodiscard]] WireClient& toolstack() { return *toolstack_; }
-  /// After a restart of the daemon.
+  /// Reopens both dom0 connections after a daemon restart.
   void reconnect_dom0();
   [[nodiscard]] FakeMachine& machine() { return machine_; }
   [[nodiscard]] VxenstoredProcess& daemon() { return *daemon_; }
   static std::string home(std::uint32_t domid, const std::string& below = "");
 
-  /// INTRODUCE for a guest that is there; the answer.
+  /// Sends INTRODUCE for an existing guest and returns the reply.
   std::string introduce(FakeGuest& guest);
-  /// The domain dies. Returns when the daemon has let go of its page and cleaned up after it.
+  /// Destroys the domains, and waits until the daemon has unmapped their ring pages and finished
+  /// cleaning up.
   void destroy(const std::vector<std::uint32_t>& domids);
   void destroy(std::uint32_t domid) { destroy(std::vector<std::uint32_t>{domid}); }
 
-  /// Does `act` again and again in a thread of its own and meanwhile lets the good guest and dom0
-  /// read: what they get is within the limits, and so is the daemon's memory, which may grow by
-  /// `memory_bound` bytes. A WireError ends the acts. How many there were.
+  /// Runs `attack` in a loop on a separate thread while measuring the READ latency of the good
+  /// guest and dom0. Checks that both stay within the limits and that the daemon's memory usage
+  /// grows by at most `memory_bound` bytes. A WireError stops the loop. Returns the number of
+  /// iterations.
   long beside(const std::function<void()>& act, long memory_bound = kMemoryBound);
 
-  /// READs of dom0 and of the good guest, now: a p99 below 2 ms, and none of 10 ms. Ten times that
-  /// unless VXS_BARS=1.
+  /// Measures the READ latency of dom0 and the good guest, and checks that the p99 is below 2 ms
+  /// and the maximum below 10 ms. The limits are ten times higher unless VXS_BARS=1.
   void demand_short_waits();
 
-  /// What the daemon may grow by whatever one guest does (docs/abuse.md).
+  /// The maximum memory growth that one guest may cause (docs/internals/security-tests.md).
   static constexpr long kMemoryBound = 24 * kMiB;
 
-  /// Private memory of the daemon, bytes.
+  /// Returns the daemon's private memory (RssAnon) in bytes.
   [[nodiscard]] long memory() const;
-  /// How long the daemon's main thread has waited for a processor in its life.
+  /// Returns the total time that the daemon's main thread has spent waiting for a CPU.
   [[nodiscard]] microseconds daemon_waited() const;
 
  private:
   Latency latency(FrameClient& client, const std::string& path, int samples = 150);
-  /// The best of some rounds, if the first is not within the limit.
+  /// Repeats the measurement a few times while it exceeds `limit`, and returns the best values.
   Latency best_latency(FrameClient& client, const std::string& path, const Latency& limit);
   void demand_within(const char* who, const Latency& alone, const Latency& beside,
                      const Latency& limit);

@@ -1,6 +1,6 @@
-// What guests within their quotas can take of other people's time (docs/abuse.md, "Floods").
-// Others ask all the while: READs have a p99 below 2 ms and none takes 10 ms, the time apart in
-// which either side waited for a processor.
+// Tests that guests which stay within their quotas cannot delay other clients (see "Floods" in
+// docs/internals/security-tests.md). Concurrent READs must have a p99 below 2 ms and a maximum
+// below 10 ms, excluding the time that either side spent waiting for a CPU.
 #include <atomic>
 #include <set>
 #include <thread>
@@ -12,7 +12,8 @@ namespace {
 
 constexpr int kWriters = 8;
 
-/// One of 800 nodes: a directory's size is limited, and counts its children's names.
+/// Returns one of 800 paths. They are spread over several directories because the names of a node's
+/// children count towards its size limit.
 std::string node(int number) {
   return "w/" + std::to_string(number / 100 % 8) + "/" + std::to_string(number % 100);
 }
@@ -21,7 +22,7 @@ class Flood : public Abuse, public testing::WithParamInterface<int> {
  protected:
   explicit Flood(std::vector<std::string> args = {}) : Abuse(std::move(args)) {}
 
-  /// `act` by as many guests at once as the parameter says, while others read.
+  /// Runs `attack` in GetParam() guests concurrently and checks the latency of other clients.
   void flood(const std::function<void(FakeGuest&)>& act) {
     std::vector<std::uint32_t> domids;
     for (int i = 0; i < GetParam(); ++i) domids.push_back(kBad + static_cast<std::uint32_t>(i));
@@ -32,7 +33,7 @@ class Flood : public Abuse, public testing::WithParamInterface<int> {
         try {
           while (!stop) act(guest(domid));
         } catch (const WireError& error) {
-          std::printf("  dom%u ends: %s\n", domid, error.what());
+          std::printf("  dom%u stopped: %s\n", domid, error.what());
         }
       });
     }
@@ -48,7 +49,7 @@ class Flood : public Abuse, public testing::WithParamInterface<int> {
 INSTANTIATE_TEST_SUITE_P(Guests, Flood, testing::Values(1, kWriters),
                          testing::PrintToStringParamName());
 
-// Bug: END of a transaction that fires 80,000 events took 78 ms in one piece.
+// Regression test: a TRANSACTION_END that fired 80,000 events blocked the daemon for 78 ms.
 TEST_P(Flood, Bug_G7_TransactionsWithEightyThousandEvents) {
   add_floods();
   for (int i = 0; i < GetParam(); ++i) {
@@ -67,8 +68,8 @@ TEST_P(Flood, Bug_G7_TransactionsWithEightyThousandEvents) {
   });
 }
 
-// Bug: a few guests' requests of half a millisecond each were done in one pass.
-TEST_P(Flood, G7_PathsOfNineHundredNames) {
+// Regression test: requests from several guests, taking 0.5 ms each, all ran in one loop iteration.
+TEST_P(Flood, G7_PathsWithNineHundredComponents) {
   add_floods();
   std::string deep = "a";
   for (int i = 1; i < 900; ++i) deep += "/a";
@@ -78,7 +79,8 @@ TEST_P(Flood, G7_PathsOfNineHundredNames) {
   });
 }
 
-// Bug: the bases of ten idle transactions were moved in one piece each, 30 to 80 ms every 5 s.
+// Regression test: ten idle transactions were each rebased in a single step, which blocked the
+// daemon for 30 to 80 ms every 5 s.
 TEST_P(Flood, Bug_G8_TenOpenTransactionsWithLongLogs) {
   add_floods();
   for (int i = 0; i < GetParam(); ++i) {
@@ -89,18 +91,18 @@ TEST_P(Flood, Bug_G8_TenOpenTransactionsWithLongLogs) {
     }
   }
   flood([&](FakeGuest& one) {
-    (void)write(one, "k", "v");  // so that there is a newer tree
+    (void)write(one, "k", "v");  // creates a newer tree to rebase onto
     std::this_thread::sleep_for(milliseconds(50));
   });
 }
 
-// --- who does not read -----------------------------------------------------------
+// --- Watchers that do not read their events --------------------------------------
 
 class Unread : public Abuse {
  protected:
   Unread() : Abuse({"-w", "watch-event=2"}) {}
 
-  /// Writes, each to another node, that `guest` gets done in a time.
+  /// Makes `guest` write to successive nodes for `time`, and returns the number of writes.
   int writes_of(FakeGuest& guest, milliseconds time) {
     const auto until = steady_clock::now() + time;
     int count = 0;
@@ -110,8 +112,9 @@ class Unread : public Abuse {
     return count;
   }
 
-  /// The writes of the first second with more than `least`, or of the fifth. A
-  /// guest that is held has no such second, and a busy machine takes only some seconds away.
+  /// Measures writes per second until the rate exceeds `threshold`, for at most five seconds, and
+  /// returns the last rate. A throttled guest never exceeds the threshold, whereas a busy machine
+  /// slows down only some of the measurements.
   int writes_of_a_good_second(FakeGuest& guest, int least) {
     int count = 0;
     eventually([&] { return (count = writes_of(guest, seconds(1))) > least; }, seconds(5));
@@ -124,8 +127,9 @@ class Unread : public Abuse {
   int written_ = 0;
 };
 
-// Bug: a dom0 client that did not read for 2 s was closed, and xenstore-watch ran on, deaf.
-TEST_F(Unread, Bug_G5_AClientThatIsStoppedStaysConnectedAndTheGuestGoesOn) {
+// Regression test: a dom0 client that did not read for 2 s was disconnected, and xenstore-watch
+// kept running without receiving events.
+TEST_F(Unread, Bug_G5_StoppedClientStaysConnectedAndGuestResumes) {
   add_guest(kBad);
   WireClient stopped(daemon().socket_path());
   ASSERT_EQ(watch(stopped, home(kBad), "t"), kOk);
@@ -134,7 +138,7 @@ TEST_F(Unread, Bug_G5_AClientThatIsStoppedStaysConnectedAndTheGuestGoesOn) {
   const int afterwards = writes_of_a_good_second(guest(kBad), 100);
   std::printf("  %d writes in 5 s, then %d in 1 s\n", while_it_waits, afterwards);
   EXPECT_GT(afterwards, 100);
-  // Every node has its own event, or is covered by one for the common ancestor.
+  // Every node must have its own event or be covered by an event for the common ancestor.
   const std::vector<Event> unread = stopped.drain();
   const std::set<Event> events(unread.begin(), unread.end());
   for (int i = 0; i < std::min(written(), 800); ++i) {
@@ -145,11 +149,13 @@ TEST_F(Unread, Bug_G5_AClientThatIsStoppedStaysConnectedAndTheGuestGoesOn) {
   EXPECT_EQ(write(guest(kBad), node(1), "again"), kOk);
   const auto event = stopped.receive(kPatience);
   ASSERT_TRUE(event);
-  EXPECT_EQ(event->payload, zstrings({home(kBad, "/" + node(1)), "t"})) << "it is up to date again";
+  EXPECT_EQ(event->payload, zstrings({home(kBad, "/" + node(1)), "t"}))
+      << "the client should have caught up";
 }
 
-// Bug: a driver domain whose front-end does not read its ring got 20 writes in 20 s.
-TEST_F(Unread, Bug_G6_ADriverDomainDoesNotWaitForAFrontEndThatDoesNotRead) {
+// Regression test: a driver domain completed only 20 writes in 20 s when its frontend did not read
+// its ring.
+TEST_F(Unread, Bug_G6_StalledFrontendDoesNotThrottleDriverDomain) {
   constexpr std::uint32_t kDriver = 3;
   add_guest(kBad);
   add_guest(kDriver);
@@ -161,8 +167,8 @@ TEST_F(Unread, Bug_G6_ADriverDomainDoesNotWaitForAFrontEndThatDoesNotRead) {
   EXPECT_GT(then, 100);
 }
 
-// Bug: one that took an event now and then held its driver domain as before.
-TEST_F(Unread, Bug_G6_NorForOneThatReadsSlowly) {
+// Regression test: a frontend that read an event occasionally still throttled its driver domain.
+TEST_F(Unread, Bug_G6_SlowFrontendDoesNotThrottleDriverDomain) {
   constexpr std::uint32_t kDriver = 3;
   add_guest(kBad);
   add_guest(kDriver);
@@ -183,10 +189,11 @@ TEST_F(Unread, Bug_G6_NorForOneThatReadsSlowly) {
   EXPECT_GT(then, 60);
 }
 
-// --- who writes little -------------------------------------------------------------
+// --- Guests that write rarely ----------------------------------------------------
 
-// Bug: guests that gave history much to do left no room in the journal for others' records.
-TEST_F(Unread, Bug_G3_AGuestThatWritesNowAndThenDoesNotWaitForThoseWhoWriteMuch) {
+// Regression test: guests that kept the history writer busy left no journal space for the records
+// of other guests.
+TEST_F(Unread, Bug_G3_HeavyWritersDoNotBlockOccasionalWriter) {
   constexpr int kWriters = 4;
   add_guest(3);
   std::string deep = "a";

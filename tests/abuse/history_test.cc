@@ -1,5 +1,5 @@
-// What is new with us: a tree of versions, a journal and a Git repository that guests' requests
-// grow, and in which their bytes are shown to people.
+// Attacks on features that the stock daemons lack. Guest requests make the versioned tree, the
+// journal and the Git history grow, and the history displays guest-controlled data to users.
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -20,7 +20,7 @@ using testing::AnyOf;
 using testing::HasSubstr;
 using testing::Not;
 
-/// Everything a shell command prints.
+/// Runs a shell command and returns its standard output.
 std::string run(const std::string& command) {
   std::string text;
   FILE* pipe = popen(command.c_str(), "r");
@@ -35,7 +35,7 @@ std::string run(const std::string& command) {
 
 std::uintmax_t bytes_below(const std::string& directory) {
   std::uintmax_t bytes = 0;
-  std::error_code ignored;  // files come and go
+  std::error_code ignored;  // files may be deleted during the scan
   for (const auto& entry : std::filesystem::recursive_directory_iterator(directory, ignored)) {
     if (entry.is_regular_file(ignored)) bytes += entry.file_size(ignored);
   }
@@ -60,18 +60,19 @@ class History : public Abuse {
                " --state-dir " + daemon().state_dir() + " --color never" +
                (space == std::string::npos ? "" : arguments.substr(space)) + " 2>&1");
   }
-  /// Whether any object holds the text, those no ref leads to included.
+  /// Returns true if any Git object contains `text`, including unreachable objects.
   bool in_git(const std::string& text) {
     return git("cat-file --batch --batch-all-objects --unordered").find(text) !=
                std::string::npos ||
            git("log --all --format=raw").find(text) != std::string::npos;
   }
-  /// Waits until the repository has everything.
+  /// Waits until the history has caught up with the journal.
   bool history_is_complete() {
     return eventually([&] { return status(dom0(), "history-lag") == 0; });
   }
 
-  /// A good guest's writes all succeed while `act` is done; nobody gets ENOSPC for another's flood.
+  /// Checks that all writes of a well-behaved guest succeed while `attack` runs. One guest's flood
+  /// must not cause ENOSPC for another.
   void nobody_else_is_refused(const std::function<void()>& act, long memory_bound) {
     add_guest(5);
     std::thread writer;
@@ -94,7 +95,7 @@ class History : public Abuse {
   static constexpr milliseconds kFlood{3000};
 };
 
-/// Of the bytes beyond ASCII there are our own arrows.
+/// Non-ASCII bytes are accepted because vxenstored itself prints arrows.
 bool has_control_byte(const std::string& text) {
   return std::any_of(text.begin(), text.end(), [](char c) {
     const auto byte = static_cast<unsigned char>(c);
@@ -102,7 +103,7 @@ bool has_control_byte(const std::string& text) {
   });
 }
 
-/// The name of a file with this text, which lasts as long as the program.
+/// Writes `text` to a configuration file that exists until the program exits, and returns its path.
 std::string configured(const std::string& text) {
   static const TempDir directory("/dev/shm");
   static int count = 0;
@@ -111,23 +112,24 @@ std::string configured(const std::string& text) {
   return path;
 }
 
-/// A journal that a flood uses up. (Segments of the usual size would fill it from the start.)
+/// Uses a journal small enough for a flood to fill. (Segments of the default size would fill it
+/// immediately.)
 class SmallJournal : public History {
  protected:
   SmallJournal() : History({"--config", configured("journal-max-size = '16M'\n")}) {}
 };
 
-TEST_F(History, ACommitFloodIsFoldedAndOthersAreServed) {
+TEST_F(History, CommitFloodIsSquashedAndOthersAreServed) {
   int turn = 0;
   nobody_else_is_refused([&] { EXPECT_EQ(write(bad(), "k", std::to_string(turn++)), kOk); },
                          96 * kMiB);
   EXPECT_TRUE(history_is_complete());
   const long commits = status(dom0(), "history-commits");
   std::printf("  %d writes, %ld commits\n", turn, commits);
-  EXPECT_LT(commits, turn / 2 + 2000) << "nothing was folded";
+  EXPECT_LT(commits, turn / 2 + 2000) << "no commits were squashed";
 }
 
-TEST_F(SmallJournal, PacksAndJournalStayWithinTheirBudget) {
+TEST_F(SmallJournal, PacksAndJournalStayWithinLimits) {
   const std::string value(2000, 'v');
   int turn = 0;
   nobody_else_is_refused(
@@ -140,12 +142,12 @@ TEST_F(SmallJournal, PacksAndJournalStayWithinTheirBudget) {
   const auto journal = bytes_below(daemon().journal_dir());
   std::printf("  %d writes; journal %ju KiB, state %ju KiB\n", turn, journal / kKiB,
               bytes_below(daemon().state_dir()) / kKiB);
-  // The segments' budget, and a checkpoint that is written beside the one it replaces.
+  // Allow for the journal's size limit, plus a new checkpoint that coexists with the old one.
   EXPECT_LE(journal, (16U + 8U) * kMiB);
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
 }
 
-TEST_F(History, DeepPathsAreTheirOwnersAffair) {
+TEST_F(History, DeepPathsDoNotDelayOthers) {
   std::string path = "d";
   while (path.size() < 1900) path += "/d";
   long turn = 0;
@@ -158,7 +160,7 @@ TEST_F(History, DeepPathsAreTheirOwnersAffair) {
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
 }
 
-TEST_F(History, TransactionsLeftOpenDoNotPinOldTrees) {
+TEST_F(History, OpenTransactionsDoNotPinOldTrees) {
   std::vector<std::uint32_t> open;
   while (const std::uint32_t tx = start(bad())) open.push_back(tx);
   ASSERT_EQ(open.size(), 10U);
@@ -182,7 +184,7 @@ TEST_F(History, TransactionsLeftOpenDoNotPinOldTrees) {
   ASSERT_EQ(rm(dom0(), "/tree"), kOk);
 }
 
-TEST_F(History, NamesOfTwoThousandBytesFitGitToo) {
+TEST_F(History, StoresTwoThousandByteNamesInGit) {
   int turn = 0;
   beside([&] {
     std::string name(2000, 'n');
@@ -199,7 +201,7 @@ TEST_F(History, NamesOfTwoThousandBytesFitGitToo) {
   EXPECT_TRUE(std::filesystem::exists(clone.path() + "/c/local"));
 }
 
-TEST_F(History, NothingAGuestWritesEscapesIntoMessagesRefsOrTerminals) {
+TEST_F(History, GuestDataCannotInjectIntoMessagesRefsOrTerminals) {
   using namespace std::string_literals;
   const std::string evil =
       "x\n\nSeq: 999999\nDomain: 0\nTransaction: T\nauthor dom0 <dom0@x> 0 +0000\n"
@@ -221,7 +223,7 @@ TEST_F(History, NothingAGuestWritesEscapesIntoMessagesRefsOrTerminals) {
   ASSERT_EQ(read(bad(), "value", tx), evil + "2");
   ASSERT_EQ(write(bad(), "value", evil + "3", tx), kOk);
   ASSERT_EQ(write(dom0(), home(kBad, "/value"), evil), kOk);
-  EXPECT_EQ(commit(bad(), tx), "!EAGAIN") << "a conflict is history too";
+  EXPECT_EQ(commit(bad(), tx), "!EAGAIN") << "conflicts are recorded in the history too";
   EXPECT_EQ(control(dom0(), {"print", evil.substr(0, evil.find('\0'))}), "OK");
   ASSERT_TRUE(history_is_complete());
 
@@ -233,7 +235,7 @@ TEST_F(History, NothingAGuestWritesEscapesIntoMessagesRefsOrTerminals) {
         vxs("at now ls /local/domain/2"), daemon().output()}) {
     EXPECT_FALSE(has_control_byte(text)) << text;
     EXPECT_THAT(text, Not(HasSubstr("\xc2\x9b")));
-    EXPECT_THAT(text, Not(HasSubstr("\xe2\x80\xae"))) << "text that runs backwards";
+    EXPECT_THAT(text, Not(HasSubstr("\xe2\x80\xae"))) << "found a right-to-left override";
     EXPECT_THAT(text, Not(HasSubstr("\nSeq: 999999")));
     EXPECT_THAT(text, Not(HasSubstr("\n    Seq: 999999")));
     EXPECT_THAT(text, Not(HasSubstr("\nauthor dom0 <dom0@x>")));
@@ -242,8 +244,9 @@ TEST_F(History, NothingAGuestWritesEscapesIntoMessagesRefsOrTerminals) {
   EXPECT_EQ(test::fsck(daemon().history_dir()), "");
 }
 
-/// The flood has four times the bytes that it may take, with a sixteenth of the usual share.
-/// VXS_FLOOD_SECONDS=600 is the bar itself: ten minutes, the usual share, and less than 200 MB.
+/// Tests the per-guest history quota. By default the quota is a sixteenth of the standard one, and
+/// the flood writes four times the allowed disk usage. VXS_FLOOD_SECONDS=600 runs the full test:
+/// ten minutes with the standard quota must use less than 200 MB.
 class Share : public History {
  protected:
   static constexpr int kSixteenth = 16;
@@ -259,7 +262,7 @@ class Share : public History {
     for (char& c : text) c = static_cast<char>('a' + random() % 26);
     return text;
   }
-  /// How much more the state directory took at most while the guest wrote.
+  /// Runs the flood and returns the peak growth of the state directory in bytes.
   std::uintmax_t flood() {
     const auto before = bytes_below(daemon().state_dir());
     std::atomic<bool> stop = false;
@@ -283,27 +286,29 @@ class Share : public History {
   }
 
   static inline const char* const kFloodSeconds = std::getenv("VXS_FLOOD_SECONDS");
-  static constexpr long kShortFlood = 25'000;  // of 2,000 bytes
+  static constexpr long kShortFlood = 25'000;  // writes of 2,000 bytes each
   std::atomic<long> writes = 0;
   int by_dom0 = 0;
 };
 
-TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
+TEST_F(Share, FloodStaysWithinQuotaAndHidesNoChanges) {
   const bool is_long = kFloodSeconds != nullptr;
   const auto most = flood();
-  std::printf("  %ld writes, %ju KiB more at most\n", writes.load(), most / kKiB);
+  std::printf("  %ld writes, peak growth %ju KiB\n", writes.load(), most / kKiB);
   EXPECT_LT(most, 200'000'000U / (is_long ? 1 : kSixteenth));
 
-  // Killed while it goes on.
+  // Kill the daemon during a second flood.
   std::atomic<bool> stop = false;
   std::atomic<bool> has_made = false;
   std::atomic<bool> killed = false;
-  // The last node that the guest made before the kill. Later ones wait a minute for their commit.
+  // The last node that the guest created before the kill. Later nodes are not committed for a
+  // minute.
   std::string newest;
   std::thread guest([&] {
     try {
       while (!stop) {
-        // The request fits the ring, and the one that the daemon dies over is never answered.
+        // The request fits in the ring, so send() cannot block. The request that is in flight when
+        // the daemon is killed never gets a reply.
         const std::string path = "n/" + random_text(8);
         bad().send({.type = kWrite, .payload = zstrings({path}) + random_text(900)});
         std::optional<Frame> reply;
@@ -312,7 +317,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
         newest = path;
         has_made = true;
       }
-    } catch (const WireError&) {  // the daemon died between a reply and its event
+    } catch (const WireError&) {  // the daemon was killed between a reply and its notification
     }
   });
   std::this_thread::sleep_for(milliseconds(500));
@@ -323,7 +328,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   daemon().restart();
   const auto took = std::chrono::duration_cast<milliseconds>(steady_clock::now() - begin);
   const auto waited = daemon_waited();
-  std::printf("  served again after %ld ms\n", static_cast<long>(took.count()));
+  std::printf("  serving again after %ld ms\n", static_cast<long>(took.count()));
   stop = true;
   guest.join();
   EXPECT_LT(took,
@@ -336,7 +341,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   EXPECT_EQ(std::count(told.begin(), told.end(), '\n'), by_dom0) << told;
   EXPECT_TRUE(eventually([&] {
     return vxs("at now read " + home(kBad, '/' + newest)) == "<omitted>\n";
-  })) << "what it did until then is made up for: "
+  })) << "a write from before the crash is missing from the history: "
       << newest;
   EXPECT_EQ(git("cat-file blob main:local/domain/~0xx/2/f/7"), "<omitted>\n");
   EXPECT_THAT(control(dom0(), {"vxs-status"}), HasSubstr("history-over-quota-domains: dom2"));
@@ -348,7 +353,7 @@ TEST_F(Share, AFloodTakesItsShareOfTheDiskAndHidesNothing) {
   EXPECT_THAT(vxs("fsck"), HasSubstr(": no problems found"));
 }
 
-/// A daemon that is told what to keep out of history.
+/// Configures the daemon to redact some paths in the history.
 class Redacted : public History {
  protected:
   Redacted()
@@ -356,7 +361,7 @@ class Redacted : public History {
                  configured("[history]\nredact = ['/local/domain/*/data/**', '/keys/*/pw']\n")}) {}
 };
 
-TEST_F(Redacted, SecretsAreInNoObjectOfTheRepositoryAndLiveOnInCheckpoints) {
+TEST_F(Redacted, SecretsAreAbsentFromGitButSurviveRestart) {
   const std::string secret = "hunter2-the-secret";
   ASSERT_EQ(write(bad(), "data/password", secret), kOk);
   ASSERT_EQ(write(bad(), "data/password", secret + "-two"), kOk);
@@ -364,31 +369,32 @@ TEST_F(Redacted, SecretsAreInNoObjectOfTheRepositoryAndLiveOnInCheckpoints) {
   ASSERT_EQ(write(bad(), "name", "no-secret-at-all"), kOk);
   std::uint32_t tx = start(bad());
   ASSERT_EQ(write(bad(), "data/password", secret + "-four", tx), kOk);
-  ASSERT_EQ(write(dom0(), "/keys/1/other", "v"), kOk);  // so that it becomes a merge
+  ASSERT_EQ(write(dom0(), "/keys/1/other", "v"), kOk);  // makes the commit a merge
   ASSERT_EQ(commit(bad(), tx), kOk);
   tx = start(bad());
   ASSERT_EQ(read(bad(), "data/password", tx), secret + "-four");
   ASSERT_EQ(write(bad(), "data/password", secret + "-five", tx), kOk);
   ASSERT_EQ(write(dom0(), home(kBad, "/data/password"), secret + "-six"), kOk);
   ASSERT_EQ(commit(bad(), tx), "!EAGAIN");
-  for (int i = 0; i < 1000; ++i) {  // folds
+  for (int i = 0; i < 1000; ++i) {  // enough to be squashed
     ASSERT_EQ(write(bad(), "data/password", secret + std::to_string(i)), kOk);
   }
   ASSERT_EQ(write(bad(), "data/password", secret + "-last"), kOk);
   ASSERT_TRUE(history_is_complete());
   EXPECT_FALSE(in_git("hunter2"));
-  EXPECT_TRUE(in_git("no-secret-at-all")) << "the search does find what is there";
+  EXPECT_TRUE(in_git("no-secret-at-all")) << "the search should find unredacted values";
   const std::string log = vxs("log /local/domain/2/data/password");
   EXPECT_THAT(log, HasSubstr("<redacted>"));
   EXPECT_THAT(log, Not(HasSubstr("hunter2")));
 
-  // It lives in journal and checkpoints: a restart has it.
+  // The value is still in the journal and the checkpoints, so it survives a restart.
   ASSERT_EQ(daemon().terminate(), 0);
   daemon().restart();
   reconnect_dom0();
   EXPECT_EQ(read(dom0(), home(kBad, "/data/password")), secret + "-last");
 
-  // Deleted, it is nowhere; and from Git alone it is missing, which the log says.
+  // Without the journal, the daemon recovers from Git. The value is then lost, and the daemon logs
+  // that.
   ASSERT_EQ(daemon().terminate(), 0);
   std::filesystem::remove_all(daemon().journal_dir());
   daemon().restart();
@@ -401,16 +407,16 @@ TEST_F(Redacted, SecretsAreInNoObjectOfTheRepositoryAndLiveOnInCheckpoints) {
   ASSERT_EQ(rm(dom0(), "/keys"), kOk);
 }
 
-/// Nobody told the daemon anything.
+/// Uses the default configuration, with no redaction rules added.
 class KnownSecrets : public History {};
 
-TEST_F(KnownSecrets, PasswordsOfDisplaysAndClipboardsAreNotInGit) {
+TEST_F(KnownSecrets, RedactsVncPasswordsAndClipboards) {
   const std::vector<std::string> places{
-      // Where libxl keeps the password of a guest's display.
+      // libxl stores the guest's VNC password in these nodes.
       "/local/domain/0/backend/vfb/2/0/vncpasswd",
       "/libxl/2/device/vfb/0/vncpasswd",
       "/vm/10e8f47c-8b8c-4f5e-9f0e-7f2b1e5d6a2c/vncpasswd",
-      // Where the tools of a Windows guest pass on what its user copies.
+      // The Windows guest tools pass the clipboard contents through this node.
       home(kBad, "/data/set_clipboard"),
   };
   for (const std::string& place : places) {
@@ -421,7 +427,7 @@ TEST_F(KnownSecrets, PasswordsOfDisplaysAndClipboardsAreNotInGit) {
   ASSERT_EQ(write(bad(), "data/os_name", "no-secret-at-all"), kOk);
   ASSERT_TRUE(history_is_complete());
   EXPECT_FALSE(in_git("hunter2"));
-  EXPECT_TRUE(in_git("no-secret-at-all")) << "the search does find what is there";
+  EXPECT_TRUE(in_git("no-secret-at-all")) << "the search should find unredacted values";
   for (const std::string& place : places) {
     EXPECT_THAT(vxs("at now read " + place), HasSubstr("<redacted>"));
     EXPECT_EQ(read(dom0(), place), "hunter2 again at " + place);

@@ -1,4 +1,4 @@
-// Domains that come, die and come again, and rights that must not outlive them.
+// Tests domain creation, destruction and domid reuse. Permissions must not outlive their domain.
 #include "tests/abuse/fixture.hh"
 
 namespace vxs::abuse {
@@ -9,20 +9,20 @@ using testing::IsEmpty;
 
 class Life : public Abuse {
  protected:
-  /// The guest dies and another of its domid takes its place; without its nodes.
+  /// Destroys the guest, removes its nodes and creates a new guest with the same domid.
   FakeGuest& reborn(std::uint32_t domid) {
     destroy(domid);
     rm(dom0(), home(domid));
     return add_guest(domid);
   }
-  /// A node of dom0 with these permissions.
+  /// Makes dom0 create a node with the given permissions.
   void secret(const std::string& path, const std::string& perms) {
     ASSERT_EQ(write(dom0(), path, "secret"), kOk);
     ASSERT_EQ(set_perms(dom0(), path, perms), kOk);
   }
 };
 
-TEST_F(Life, J4_XSA233_AGuestAndItsStubDomainMayDieAtOneMoment) {
+TEST_F(Life, J4_XSA233_GuestAndStubDomainCanDieSimultaneously) {
   constexpr std::uint32_t kStub = 3;
   beside([&] {
     add_guest(kBad);
@@ -36,7 +36,7 @@ TEST_F(Life, J4_XSA233_AGuestAndItsStubDomainMayDieAtOneMoment) {
   });
 }
 
-TEST_F(Life, J6_XSA115_WatchesTellOnlyWhatMayBeRead) {
+TEST_F(Life, J6_XSA115_WatchesReportOnlyReadableNodes) {
   FakeGuest& bad = add_guest(kBad);
   secret("/secret", "n0");
   secret("/secret/key", "n0");
@@ -52,19 +52,19 @@ TEST_F(Life, J6_XSA115_WatchesTellOnlyWhatMayBeRead) {
   });
   EXPECT_THAT(bad.drain(), IsEmpty());
   ASSERT_EQ(write(dom0(), "/open", "seen"), kOk);
-  EXPECT_EQ(bad.drain().size(), 1U) << "the watch does work";
-  // Within a transaction its own view decides nothing about events.
+  EXPECT_EQ(bad.drain().size(), 1U) << "the watch should fire for a readable node";
+  // A transaction's view of the tree does not affect which events are delivered.
   const std::uint32_t tx = start(bad);
   EXPECT_THAT(ask(bad, kWatch, {"/secret/key", "in-tx"}, tx), AnyOf(kOk, "!EINVAL", "!EBUSY"));
   (void)bad.drain();
   ASSERT_EQ(write(dom0(), "/secret/key", "other"), kOk);
   EXPECT_THAT(bad.drain(), IsEmpty());
   commit(bad, tx);
-  // Nor may a guest ask who is there, or hear of it.
+  // A guest can neither query nor watch which domains are introduced.
   EXPECT_EQ(ask(bad, kIsDomainIntroduced, {"1"}), "!EACCES");
   add_guest(7);
   EXPECT_THAT(bad.drain(), IsEmpty());
-  // A create that fails is not counted.
+  // A failed create is not counted.
   const long nodes = status(dom0(), "nodes");
   EXPECT_EQ(mkdir(bad, "/secret/mine"), "!EACCES");
   EXPECT_EQ(status(dom0(), "nodes"), nodes);
@@ -72,7 +72,7 @@ TEST_F(Life, J6_XSA115_WatchesTellOnlyWhatMayBeRead) {
   ASSERT_EQ(rm(dom0(), "/open"), kOk);
 }
 
-TEST_F(Life, J7_XSA322_ANewDomainOfAnOldDomidInheritsNoRights) {
+TEST_F(Life, J7_XSA322_ReusedDomidInheritsNoPermissions) {
   add_guest(kBad);
   secret("/for-2", "n0 b2");
   secret("/of-2", "n2");
@@ -85,11 +85,11 @@ TEST_F(Life, J7_XSA322_ANewDomainOfAnOldDomidInheritsNoRights) {
   ASSERT_EQ(watch(heir, "@introduceDomain", "t"), kOk);
   ASSERT_EQ(heir.drain().size(), 1U);
   add_guest(7);
-  EXPECT_THAT(heir.drain(), IsEmpty()) << "the special node's entry was the dead domain's";
+  EXPECT_THAT(heir.drain(), IsEmpty()) << "the permission belonged to the destroyed domain";
   ASSERT_EQ(rm(dom0(), "/for-2"), kOk);
 }
 
-TEST_F(Life, J7_XSA322_ARestartOfTheDaemonDoesNotMakeTheHeirTheOwner) {
+TEST_F(Life, J7_XSA322_ReusedDomidInheritsNoPermissionsAcrossRestart) {
   add_guest(kBad);
   secret("/for-2", "n0 b2");
   daemon().kill9();
@@ -107,7 +107,7 @@ TEST_F(Life, J7_XSA322_ARestartOfTheDaemonDoesNotMakeTheHeirTheOwner) {
   ASSERT_EQ(rm(dom0(), "/for-2"), kOk);
 }
 
-TEST_F(Life, J15_XSA414_415_AFailedCreateLeavesNothingInATransaction) {
+TEST_F(Life, J15_XSA414_415_FailedCreateLeavesNoNodesInTransaction) {
   FakeGuest& bad = add_guest(kBad);
   secret("/locked", "n0");
   const long nodes = status(dom0(), "nodes");
@@ -115,7 +115,7 @@ TEST_F(Life, J15_XSA414_415_AFailedCreateLeavesNothingInATransaction) {
     const std::uint32_t tx = start(bad);
     ASSERT_NE(tx, 0U);
     EXPECT_EQ(write(bad, "/locked/a/b/c", "x", tx), "!EACCES");
-    // Larger than a node may be: each of the ancestors would have been made before.
+    // The value exceeds the node size limit. The missing ancestors must not be left behind.
     EXPECT_EQ(write(bad, "a/b/c/d", std::string(3000, 'x'), tx), "!ENOSPC");
     EXPECT_EQ(read(bad, "a", tx), "!ENOENT");
     EXPECT_THAT(commit(bad, tx), AnyOf(kOk, "!ENOMEM", "!EAGAIN"));
@@ -127,13 +127,13 @@ TEST_F(Life, J15_XSA414_415_AFailedCreateLeavesNothingInATransaction) {
   ASSERT_EQ(rm(dom0(), "/locked"), kOk);
 }
 
-TEST_F(Life, J17_XSA417_ADomainThatComesLaterGetsNoRightsGivenBefore) {
+TEST_F(Life, J17_XSA417_PermissionsSetBeforeDomainExistsDoNotApply) {
   secret("/early", "n0 b2");
   EXPECT_EQ(ask(dom0(), kGetPerms, {"/early"}), zstrings({"n0", "b2"}));
   FakeGuest& late = add_guest(kBad);
   EXPECT_EQ(read(late, "/early"), "!EACCES");
   EXPECT_EQ(write(late, "/early", "x"), "!EACCES");
-  // A guest's own lists are no other.
+  // The same applies to permissions that a guest sets.
   ASSERT_EQ(write(late, "mine", "v"), kOk);
   ASSERT_EQ(set_perms(late, "mine", "n2 r9"), kOk);
   FakeGuest& later = add_guest(9);
@@ -141,7 +141,7 @@ TEST_F(Life, J17_XSA417_ADomainThatComesLaterGetsNoRightsGivenBefore) {
   ASSERT_EQ(rm(dom0(), "/early"), kOk);
 }
 
-TEST_F(Life, J19_XSA419_ADeadGuestsNodesGoWhereverTheyAre) {
+TEST_F(Life, J19_XSA419_RemovesAllNodesOfDestroyedGuest) {
   secret("/shared", "b0");
   const long nodes = status(dom0(), "nodes");
   beside([&] {
@@ -152,12 +152,12 @@ TEST_F(Life, J19_XSA419_ADeadGuestsNodesGoWhereverTheyAre) {
     destroy(kBad);
     rm(toolstack(), home(kBad));
   });
-  EXPECT_TRUE(ask(dom0(), kDirectory, {"/shared"}).empty()) << "somebody owns orphans";
+  EXPECT_TRUE(ask(dom0(), kDirectory, {"/shared"}).empty()) << "orphaned nodes were not removed";
   EXPECT_EQ(status(dom0(), "nodes"), nodes);
   ASSERT_EQ(rm(dom0(), "/shared"), kOk);
 }
 
-TEST_F(Life, J21_XSA421_ANodeMadeAndRemovedInOneTransactionDoesNotStopTheCommit) {
+TEST_F(Life, J21_XSA421_CommitsTransactionThatCreatesAndRemovesNode) {
   FakeGuest& bad = add_guest(kBad);
   beside([&] {
     const std::uint32_t tx = start(bad);

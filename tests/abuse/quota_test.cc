@@ -1,4 +1,5 @@
-// What a guest may make the daemon keep for it: never more than its quotas say (conformance G).
+// Tests that a guest cannot make the daemon store more than its quotas allow (conformance section
+// G).
 #include <algorithm>
 #include <atomic>
 #include <cstdlib>
@@ -18,11 +19,11 @@ class Quota : public Abuse {
   }
   FakeGuest& bad() { return guest(kBad); }
 
-  /// Makes nodes until it is refused; how many.
+  /// Creates nodes until a request fails, and returns the number created.
   static int fill(FakeGuest& guest, const std::string& below) {
     int made = 0;
     while (made < 3000) {
-      // No directory grows beyond a node's size, which counts its children's names.
+      // Use several directories, because the names of a node's children count towards its size.
       const std::string directory = below + std::to_string(made / 100);
       const std::string answer = made % 100 == 0
                                      ? mkdir(guest, directory)
@@ -37,10 +38,10 @@ class Quota : public Abuse {
   }
 };
 
-TEST_F(Quota, J3_XSA206_Dom0sTransactionEndsThoughSixteenGuestsHammerItsNode) {
+TEST_F(Quota, J3_XSA206_Dom0TransactionCommitsDespiteSixteenConflictingGuests) {
   constexpr std::uint32_t kFirst = 20;
   constexpr std::uint32_t kHammers = 16;
-  constexpr milliseconds kGuarded{50};  // daemon/server/fairness.hh
+  constexpr milliseconds kGuarded{50};  // see daemon/server/fairness.hh
   ASSERT_EQ(write(dom0(), "/contended", "0"), kOk);
   ASSERT_EQ(set_perms(dom0(), "/contended", "b0"), kOk);
   for (std::uint32_t i = 0; i < kHammers; ++i) add_guest(kFirst + i);
@@ -70,7 +71,8 @@ TEST_F(Quota, J3_XSA206_Dom0sTransactionEndsThoughSixteenGuestsHammerItsNode) {
         (void)write(toolstack, "/contended", std::to_string(i), tx);
       }
       answer = commit(toolstack, tx);
-      // A try that outlasts its guard on a busy machine may lose.
+      // On a busy machine an attempt may outlast the guard period and then conflict. Do not count
+      // it.
       if (steady_clock::now() < guard_ends) ++tries;
     }
     most = std::max(most, tries);
@@ -79,29 +81,29 @@ TEST_F(Quota, J3_XSA206_Dom0sTransactionEndsThoughSixteenGuestsHammerItsNode) {
   }
   stop = true;
   hammers.join();
-  std::printf("  at most %d tries and %ld ms\n", most, static_cast<long>(longest.count()));
+  std::printf("  at most %d attempts and %ld ms\n", most, static_cast<long>(longest.count()));
   EXPECT_LE(most, 10);
   EXPECT_LE(longest, std::getenv("VXS_BARS") != nullptr ? seconds(1) : kPatience);
   ASSERT_EQ(rm(dom0(), "/contended"), kOk);
 }
 
-TEST_F(Quota, J5_XSA272_EveryWayToMakeNodesIsCounted) {
+TEST_F(Quota, J5_XSA272_AllNodeCreationIsCounted) {
   const int made = fill(bad(), "n");
-  EXPECT_EQ(made, 999) << "the home is the thousandth";
+  EXPECT_EQ(made, 999) << "the domain path also counts towards the limit of 1000";
   EXPECT_EQ(write(bad(), "more", "v"), "!ENOSPC");
   EXPECT_EQ(mkdir(bad(), "more/and/more"), "!ENOSPC");
   const std::uint32_t tx = start(bad());
   EXPECT_EQ(write(bad(), "in/a/transaction", "v", tx), "!ENOSPC");
   EXPECT_THAT(commit(bad(), tx), AnyOf(kOk, "!ENOMEM", "!ENOSPC"));
   EXPECT_EQ(read(bad(), "in"), "!ENOENT");
-  // What it has, it may change and give back.
+  // The guest can still modify and remove its existing nodes.
   EXPECT_EQ(write(bad(), "n0", "v"), kOk);
   EXPECT_EQ(rm(bad(), "n0"), kOk);
   EXPECT_EQ(write(bad(), "more", "v"), kOk);
   beside([&] { (void)mkdir(bad(), "again/and/again"), (void)rm(bad(), "again"); });
 }
 
-TEST_F(Quota, J12_XSA352_AGuestCannotGiveItsNodesAway) {
+TEST_F(Quota, J12_XSA352_GuestCannotChangeNodeOwner) {
   ASSERT_EQ(write(bad(), "gift", "v"), kOk);
   beside([&] {
     EXPECT_EQ(set_perms(bad(), "gift", "n1"), "!EPERM");
@@ -113,7 +115,7 @@ TEST_F(Quota, J12_XSA352_AGuestCannotGiveItsNodesAway) {
   EXPECT_EQ(ask(dom0(), kGetPerms, {home(kBad, "/gift")}), zstrings({"n2"}));
 }
 
-TEST_F(Quota, J13_XSA353_TheRootIsNobodysButDom0s) {
+TEST_F(Quota, J13_XSA353_OnlyDom0CanAccessRoot) {
   beside([&] {
     EXPECT_EQ(write(bad(), "/", "v"), "!EACCES");
     EXPECT_EQ(mkdir(bad(), "/new"), "!EACCES");
@@ -124,7 +126,7 @@ TEST_F(Quota, J13_XSA353_TheRootIsNobodysButDom0s) {
   });
 }
 
-TEST_F(Quota, J14_XSA326_EventsNobodyReadsStayWithinTheMemoryQuota) {
+TEST_F(Quota, J14_XSA326_UnreadEventsStayWithinMemoryQuota) {
   ASSERT_EQ(mkdir(dom0(), "/watched"), kOk);
   ASSERT_EQ(set_perms(dom0(), "/watched", "r0"), kOk);
   for (int i = 0; i < 100; ++i) {
@@ -137,14 +139,14 @@ TEST_F(Quota, J14_XSA326_EventsNobodyReadsStayWithinTheMemoryQuota) {
     const std::string path = "/watched/" + std::to_string(turn++ % 2000);
     EXPECT_EQ(write(toolstack, path, "v"), kOk);
   });
-  // Read at last, it gets what was kept and goes on.
+  // Once the guest reads, it receives the queued events and can continue.
   while (bad().receive(milliseconds(200))) {
   }
   EXPECT_EQ(write(bad(), "alive", "v"), kOk);
   ASSERT_EQ(rm(dom0(), "/watched"), kOk);
 }
 
-TEST_F(Quota, J14_XSA326_RepliesNobodyReadsStopTheRingFromBeingRead) {
+TEST_F(Quota, J14_XSA326_UnreadRepliesThrottleRing) {
   ASSERT_EQ(write(bad(), "large", std::string(2000, 'v')), kOk);
   const std::string reads = encode({kRead, 1, 0, zstrings({"large"})});
   long sent = 0;
@@ -154,7 +156,7 @@ TEST_F(Quota, J14_XSA326_RepliesNobodyReadsStopTheRingFromBeingRead) {
     rest.erase(0, bad().send_some(rest));
     std::this_thread::sleep_for(microseconds(100));
   });
-  EXPECT_LT(sent, 200) << "requests were taken whose replies nobody fetched";
+  EXPECT_LT(sent, 200) << "the daemon kept reading requests despite unread replies";
   for (long whole = rest.empty() ? sent : sent - 1; whole > 0; --whole) {
     ASSERT_TRUE(bad().receive()) << whole << " replies are missing";
   }
@@ -165,7 +167,7 @@ TEST_F(Quota, J14_XSA326_RepliesNobodyReadsStopTheRingFromBeingRead) {
   EXPECT_EQ(write(bad(), "alive", "v"), kOk);
 }
 
-TEST_F(Quota, J14_XSA326_ATransactionHoldsSoManyNodesAndAGuestSoManyTransactions) {
+TEST_F(Quota, J14_XSA326_LimitsTransactionSizeAndCount) {
   std::vector<std::uint32_t> open;
   while (const std::uint32_t tx = start(bad())) open.push_back(tx);
   EXPECT_EQ(open.size(), 10U);
@@ -184,7 +186,7 @@ TEST_F(Quota, J14_XSA326_ATransactionHoldsSoManyNodesAndAGuestSoManyTransactions
   });
 }
 
-TEST_F(Quota, J14_XSA326_TheMemoryQuotaRefusesWithENOMEM) {
+TEST_F(Quota, J14_XSA326_MemoryQuotaReturnsEnomem) {
   ASSERT_EQ(ask(dom0(), kSetQuota, {"2", "memory", "60000"}), kOk);
   std::string answer = kOk;
   int made = 0;
@@ -194,11 +196,11 @@ TEST_F(Quota, J14_XSA326_TheMemoryQuotaRefusesWithENOMEM) {
   EXPECT_EQ(answer, "!ENOMEM");
   EXPECT_LE(made, 45);
   EXPECT_EQ(watch(bad(), "w", std::string(3000, 't')), "!ENOMEM");
-  EXPECT_EQ(rm(bad(), "m0"), kOk) << "giving back is always possible";
+  EXPECT_EQ(rm(bad(), "m0"), kOk) << "removing a node must always be allowed";
   beside([&] { (void)write(bad(), "m-more/and/more", std::string(1900, 'v')); });
 }
 
-TEST_F(Quota, J24_XSA483_TheNextDomainOfADomidBeginsWithNothing) {
+TEST_F(Quota, J24_XSA483_ReusedDomidStartsWithZeroUsage) {
   for (int life = 0; life < 3; ++life) {
     EXPECT_EQ(fill(bad(), "n"), 999) << life;
     for (int i = 0; i < 128; ++i) {
@@ -210,7 +212,7 @@ TEST_F(Quota, J24_XSA483_TheNextDomainOfADomidBeginsWithNothing) {
   }
 }
 
-TEST_F(Quota, G2_TheLimitItselfIsAllowedAndOneMoreIsNot) {
+TEST_F(Quota, G2_AllowsExactlyTheLimit) {
   for (int i = 0; i < 128; ++i) ASSERT_EQ(watch(bad(), "w", std::to_string(i)), kOk) << i;
   EXPECT_EQ(watch(bad(), "w", "one more"), "!ENOSPC");
   for (int i = 0; i < 10; ++i) ASSERT_NE(start(bad()), 0U) << i;
@@ -219,15 +221,15 @@ TEST_F(Quota, G2_TheLimitItselfIsAllowedAndOneMoreIsNot) {
   ASSERT_EQ(write(bad(), "p", "v"), kOk);
   EXPECT_EQ(set_perms(bad(), "p", "n2 r0 r1 r3 r4"), kOk);
   EXPECT_EQ(set_perms(bad(), "p", "n2 r0 r1 r3 r4 r5"), "!ENOSPC");
-  // 16 for the node and 8 for its one permission.
+  // The overhead is 16 bytes for the node and 8 for its single permission entry.
   EXPECT_EQ(write(bad(), "s", std::string(2048 - 24, 'v')), kOk);
   EXPECT_EQ(write(bad(), "s", std::string(2048 - 23, 'v')), "!ENOSPC");
-  // "/local/domain/2/" does not count.
+  // The "/local/domain/2/" prefix does not count towards the limit.
   EXPECT_EQ(read(bad(), std::string(2048, 'p')), "!ENOENT");
   EXPECT_EQ(read(bad(), std::string(2049, 'p')), "!EINVAL");
 }
 
-TEST_F(Quota, B8_AnyDomainInPermissionsOverASocketDoesNotKillTheDaemon) {
+TEST_F(Quota, B8_DomidAnyInPermissionsDoesNotCrashDaemon) {
   ASSERT_EQ(write(dom0(), "/any", "v"), kOk);
   EXPECT_EQ(set_perms(dom0(), "/any", "n32757"), "!EINVAL");
   EXPECT_THAT(set_perms(dom0(), "/any", "n0 r32757"), AnyOf(kOk, "!EINVAL"));
@@ -235,13 +237,13 @@ TEST_F(Quota, B8_AnyDomainInPermissionsOverASocketDoesNotKillTheDaemon) {
   ASSERT_EQ(rm(dom0(), "/any"), kOk);
 }
 
-TEST_F(Quota, C5_PathsOverASocketAreMeasuredToo) {
+TEST_F(Quota, C5_LimitsPathLengthOnSockets) {
   EXPECT_EQ(write(dom0(), "/" + std::string(3072, 'p'), "v"), "!EINVAL");
   EXPECT_EQ(write(dom0(), "/" + std::string(3071, 'p'), "v"), kOk);
   EXPECT_EQ(rm(dom0(), "/" + std::string(3071, 'p')), kOk);
 }
 
-TEST_F(Quota, F3_HalfAMessageIsForgottenAtTheNextIntroduction) {
+TEST_F(Quota, F3_ReintroduceDiscardsPartialMessage) {
   const std::string half = encode({kWrite, 1, 0, zstrings({"old"}) + std::string(3000, 'o')});
   for (int round = 0; round < 20; ++round) {
     bad().send_bytes(std::string_view(half).substr(0, 1500 + 50 * static_cast<std::size_t>(round)));

@@ -1,4 +1,4 @@
-// What a guest may do with its ring and with the bytes of a message.
+// Attacks that use a corrupt ring page or malformed messages.
 #include <random>
 
 #include "tests/abuse/fixture.hh"
@@ -19,7 +19,7 @@ class Rings : public Abuse {
   }
   FakeGuest& bad() { return guest(kBad); }
 
-  /// A ring that works, whatever was done to it: the toolstack introduces the domain again.
+  /// Reintroduces the domain, which resets its ring from any state, and checks that the ring works.
   void revive() {
     ASSERT_EQ(introduce(bad()), kOk);
     bad().start_over();
@@ -27,7 +27,7 @@ class Rings : public Abuse {
   }
 };
 
-TEST_F(Rings, J1_XSA38_AnyIndexFreezesOnlyItsOwnRing) {
+TEST_F(Rings, J1_XSA38_InvalidIndexDisablesOnlyThatRing) {
   std::mt19937_64 random(1);
   long frozen = 0;
   const auto act = [&] {
@@ -36,16 +36,17 @@ TEST_F(Rings, J1_XSA38_AnyIndexFreezesOnlyItsOwnRing) {
     fakexen::reconnect(bad(), milliseconds(20));
   };
   beside(act);
-  // On a busy machine there may be a single act, and the daemon may not look within its 2 ms.
+  // On a busy machine the attack may run only once, and the daemon may not check the ring within
+  // the 2 ms timeout.
   eventually([&] {
     if (frozen == 0) act();
     return frozen > 0;
   });
-  EXPECT_GT(frozen, 0) << "no index was ever refused";
+  EXPECT_GT(frozen, 0) << "no invalid index was detected";
   revive();
 }
 
-TEST_F(Rings, J2_XSA72_AReplyThatIsTooLongIsE2BIG) {
+TEST_F(Rings, J2_XSA72_OversizedReplyReturnsE2big) {
   ASSERT_EQ(mkdir(dom0(), "/list"), kOk);
   for (int i = 0; i < 450; ++i) {
     ASSERT_EQ(mkdir(dom0(), "/list/child-" + std::to_string(1000 + i)), kOk);
@@ -56,7 +57,7 @@ TEST_F(Rings, J2_XSA72_AReplyThatIsTooLongIsE2BIG) {
   ASSERT_EQ(rm(dom0(), "/list"), kOk);
 }
 
-TEST_F(Rings, J8_XSA323_AnOverlongPathIsRefusedWhateverIsAsked) {
+TEST_F(Rings, J8_XSA323_AllRequestsRejectOverlongPath) {
   std::string path = "a";
   while (path.size() < 2049) path += "/a";
   ASSERT_EQ(path.size(), 2049U);
@@ -68,10 +69,10 @@ TEST_F(Rings, J8_XSA323_AnOverlongPathIsRefusedWhateverIsAsked) {
     EXPECT_EQ(ask(bad(), kDirectoryPart, {path, "0"}), "!EINVAL");
   });
   path.resize(2047);
-  EXPECT_EQ(read(bad(), path), "!ENOENT") << "a shorter one is a path like others";
+  EXPECT_EQ(read(bad(), path), "!ENOENT") << "a shorter path should be valid";
 }
 
-TEST_F(Rings, J9_XSA324_AnEventThatIsTooLongIsDroppedAndTheRingGoesOn) {
+TEST_F(Rings, J9_XSA324_DropsOversizedEventAndKeepsRing) {
   const std::string path = "x/" + std::string(2000, 'n');
   const std::string token(3000, 't');
   ASSERT_EQ(mkdir(bad(), "x"), kOk);
@@ -81,24 +82,24 @@ TEST_F(Rings, J9_XSA324_AnEventThatIsTooLongIsDroppedAndTheRingGoesOn) {
     EXPECT_EQ(write(bad(), path, "v"), kOk);
     EXPECT_EQ(rm(bad(), path), kOk);
   });
-  EXPECT_TRUE(bad().drain().empty()) << "path, token and NULs are more than a message holds";
+  EXPECT_TRUE(bad().drain().empty()) << "the event should exceed the maximum payload size";
   ASSERT_EQ(write(bad(), "x/short", "v"), kOk);
   EXPECT_EQ(bad().drain().size(), 1U);
 }
 
-TEST_F(Rings, J10_XSA325_ABadRingIsFrozenAndItsEndIsStillTold) {
+TEST_F(Rings, J10_XSA325_DisabledRingStillFiresReleaseEvent) {
   WireClient toolstack(daemon().socket_path());
   ASSERT_EQ(watch(toolstack, "@releaseDomain", "gone"), kOk);
   ASSERT_EQ(toolstack.drain().size(), 1U);
   bad().send_some(std::string(16, '\xff'));
-  EXPECT_TRUE(bad().becomes(GuestPage::kError, 3)) << "a message of 4 GiB";
+  EXPECT_TRUE(bad().becomes(GuestPage::kError, 3)) << "a 4 GiB message should disable the ring";
   EXPECT_TRUE(toolstack.drain(milliseconds(20)).empty());
   EXPECT_EQ(ask(dom0(), kIsDomainIntroduced, {"2"}), std::string("T\0", 2));
   destroy(kBad);
   EXPECT_EQ(toolstack.drain(milliseconds(50)).size(), 1U);
 }
 
-TEST_F(Rings, J11_XSA330_ResetWatchesLeavesNothingBehind) {
+TEST_F(Rings, J11_XSA330_ResetWatchesLeaksNothing) {
   beside([&] {
     for (int i = 0; i < 100; ++i) {
       ASSERT_EQ(watch(bad(), "w/" + std::to_string(i), "t"), kOk);
@@ -112,7 +113,7 @@ TEST_F(Rings, J11_XSA330_ResetWatchesLeavesNothingBehind) {
   EXPECT_TRUE(bad().drain().empty());
 }
 
-TEST_F(Rings, J16_XSA416_RequestsCutOffAndBegunAnewLeaveNoMemory) {
+TEST_F(Rings, J16_XSA416_ReconnectAfterPartialRequestLeaksNoMemory) {
   std::mt19937_64 random(16);
   const std::string request = encode({kWrite, 1, 0, zstrings({"key"}) + std::string(1500, 'v')});
   beside([&] {
@@ -123,7 +124,7 @@ TEST_F(Rings, J16_XSA416_RequestsCutOffAndBegunAnewLeaveNoMemory) {
   revive();
 }
 
-TEST_F(Rings, J18_XSA418_ATreeAThousandDeepIsMadeReadAndRemoved) {
+TEST_F(Rings, J18_XSA418_CreatesReadsAndRemovesThousandLevelTree) {
   std::string path = "d";
   for (int depth = 1; depth < 999; ++depth) path += "/d";
   beside(
@@ -136,10 +137,10 @@ TEST_F(Rings, J18_XSA418_ATreeAThousandDeepIsMadeReadAndRemoved) {
         EXPECT_EQ(rm(bad(), "d"), kOk);
       },
       96 * kMiB);
-  ASSERT_EQ(write(bad(), path, "deep"), kOk);  // and dies with it
+  ASSERT_EQ(write(bad(), path, "deep"), kOk);  // left for the clean-up at domain destruction
 }
 
-TEST_F(Rings, J20_XSA420_NegativeAndHugeLengthsEndInAFrozenRingNotInALoop) {
+TEST_F(Rings, J20_XSA420_NegativeAndHugeLengthsDisableRing) {
   std::vector<std::uint32_t> lengths{0xffffffffU, 0x80000000U, 0x7fffffffU, 4097U, 0xfffffff0U};
   std::size_t turn = 0;
   beside([&] {
@@ -153,7 +154,7 @@ TEST_F(Rings, J20_XSA420_NegativeAndHugeLengthsEndInAFrozenRingNotInALoop) {
   revive();
 }
 
-TEST_F(Rings, J22_XSA425_SoftResetsAmongRequestsInFlightHurtNobody) {
+TEST_F(Rings, J22_XSA425_SurvivesSoftResetWithRequestsInFlight) {
   WireClient toolstack(daemon().socket_path());
   ASSERT_EQ(watch(toolstack, home(kBad), "t"), kOk);
   const std::string reads = [] {
@@ -166,7 +167,7 @@ TEST_F(Rings, J22_XSA425_SoftResetsAmongRequestsInFlightHurtNobody) {
     machine().soft_reset(kBad);
     bad().start_over();
     EXPECT_EQ(ask(toolstack, kRelease, {"2"}), kOk);
-    ASSERT_EQ(mkdir(toolstack, home(kBad)), kOk);  // it went with its owner
+    ASSERT_EQ(mkdir(toolstack, home(kBad)), kOk);  // RELEASE removed the guest's nodes
     ASSERT_EQ(set_perms(toolstack, home(kBad), "n2"), kOk);
     EXPECT_EQ(ask(toolstack, kIntroduce, std::string_view(bad().introduction())), kOk);
     bad().start_over();
@@ -175,7 +176,7 @@ TEST_F(Rings, J22_XSA425_SoftResetsAmongRequestsInFlightHurtNobody) {
   });
 }
 
-TEST_F(Rings, J23_XSA481_LocalDomainWithASlashIsEINVAL) {
+TEST_F(Rings, J23_XSA481_LocalDomainWithTrailingSlashReturnsEinval) {
   beside([&] {
     for (const char* path : {"/local/domain/", "/local/domain//", "//", "a/"}) {
       for (const std::uint32_t type : kPathTypes) EXPECT_EQ(ask(bad(), type, {path}), "!EINVAL");
@@ -185,7 +186,7 @@ TEST_F(Rings, J23_XSA481_LocalDomainWithASlashIsEINVAL) {
   });
 }
 
-TEST_F(Rings, J25_XSA484_ResetWatchesWithinATransactionEndsIt) {
+TEST_F(Rings, J25_XSA484_ResetWatchesAbortsOpenTransaction) {
   beside([&] {
     const std::uint32_t tx = start(bad());
     ASSERT_NE(tx, 0U);
@@ -197,7 +198,7 @@ TEST_F(Rings, J25_XSA484_ResetWatchesWithinATransactionEndsIt) {
   EXPECT_EQ(status(dom0(), "transactions"), 0);
 }
 
-TEST_F(Rings, J27_XSA512_ConnectingAnewLeavesNoWatchBehind) {
+TEST_F(Rings, J27_XSA512_ReconnectLeaksNoWatches) {
   beside([&] {
     for (int i = 0; i < 50; ++i) {
       ASSERT_EQ(watch(bad(), "w/" + std::to_string(i), "t"), kOk);

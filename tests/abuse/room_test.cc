@@ -1,5 +1,5 @@
-// Guests that make records as fast as they can, where there is little room for them and little time
-// to turn them into history: dom0's writes go on, and each of them is in Git.
+// Guests generate journal records as fast as they can while journal space is scarce and the history
+// writer is short of CPU time. dom0's writes must still succeed, and each must appear in Git.
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -16,7 +16,7 @@
 namespace vxs::abuse {
 namespace {
 
-/// VXS_ROOM_SECONDS=600 is the long form (tests/long).
+/// Returns the duration of a flood. tests/long sets VXS_ROOM_SECONDS=600.
 seconds flood_time(int otherwise) {
   const char* const wanted = std::getenv("VXS_ROOM_SECONDS");
   return seconds(wanted != nullptr ? std::atoi(wanted) : otherwise);
@@ -40,7 +40,7 @@ std::string random_text(std::mt19937_64& random, std::size_t size) {
   return text;
 }
 
-/// Keeps the machine's processors busy.
+/// Keeps all CPUs busy while the object exists.
 class Busy {
  public:
   explicit Busy(unsigned threads = 2 * std::thread::hardware_concurrency()) {
@@ -67,10 +67,11 @@ class Room : public Abuse {
  protected:
   using Abuse::Abuse;
 
-  /// What a guest does again and again, until the flood ends. A WireError ends it earlier.
+  /// An action that a guest repeats until the flood ends or a WireError is thrown.
   using Act = std::function<void(FakeGuest& guest)>;
 
-  /// Dom0 writes one number after the other while `guests` flood, and is never refused.
+  /// Makes dom0 write consecutive numbers while `guests` run `attack`, and checks that every write
+  /// succeeds.
   void write_beside(const std::vector<std::uint32_t>& guests, const Act& act, seconds time,
                     milliseconds pause) {
     std::atomic<bool> stop = false;
@@ -94,25 +95,26 @@ class Room : public Abuse {
           std::max(slowest, std::chrono::duration_cast<microseconds>(steady_clock::now() - began));
       if (answer != kOk) {
         ++refused_;
-        ADD_FAILURE() << "write " << written_ << " of dom0: " << answer;
+        ADD_FAILURE() << "dom0 write " << written_ << " failed: " << answer;
       }
       std::this_thread::sleep_for(pause);
     }
     stop = true;
-    // Who waits for room is let go on by somebody's next write at the latest.
+    // A guest that is waiting for journal space resumes no later than the next write by any client.
     for (auto& thread : threads) thread.join();
-    std::printf("  %d writes of dom0, the slowest took %ld us; %ld acts of guests\n", written_,
+    std::printf("  %d dom0 writes, slowest %ld us; %ld guest iterations\n", written_,
                 static_cast<long>(slowest.count()), acts.load());
   }
 
-  /// Each of dom0's numbers is in a commit of its own.
+  /// Checks that each of dom0's writes has its own commit.
   void all_are_in_history() {
     const auto began = steady_clock::now();
     EXPECT_TRUE(eventually([&] { return status(dom0(), "history-lag") == 0; }));
-    std::printf("  history was complete after %ld ms\n",
+    std::printf("  history caught up after %ld ms\n",
                 static_cast<long>(
                     std::chrono::duration_cast<milliseconds>(steady_clock::now() - began).count()));
-    // An epoch may have ended (docs/git-layout.md), and the first minute may not.
+    // An epoch may have ended (docs/reference/git-format.md). The rollup/1m branch may not exist
+    // yet, so it is excluded with a glob.
     const std::string single = " main --glob='refs/epochs/*' --not --branches='rollup/1[m]'";
     const std::string log =
         run("git -C " + daemon().history_dir() + " log --author='^dom0 ' --format=%B" + single);
@@ -123,8 +125,9 @@ class Room : public Abuse {
         ++missing;
       }
     }
-    EXPECT_EQ(missing, 0) << "of " << written_;
-    EXPECT_EQ(log.find("Squashed:"), std::string::npos) << "dom0 did not make history lag";
+    EXPECT_EQ(missing, 0) << "total writes: " << written_;
+    EXPECT_EQ(log.find("Squashed:"), std::string::npos)
+        << "dom0 did not cause the lag, so its commits must not be squashed";
     EXPECT_EQ(run("git -C " + daemon().history_dir() + " log --grep='^gap: ' --format=%s" + single),
               "");
     EXPECT_EQ(rm(dom0(), kNumbered), kOk);
@@ -137,9 +140,9 @@ class Room : public Abuse {
   int refused_ = 0;
 };
 
-// --- G-3 -------------------------------------------------------------------------
+// --- Minimum journal size --------------------------------------------------------
 
-/// The name of a file with the smallest budget there is.
+/// Writes a configuration file that sets the minimum journal size, and returns its path.
 std::string smallest_budget() {
   static const TempDir directory("/dev/shm");
   std::string path = directory.path() + "/budget.toml";
@@ -156,7 +159,7 @@ class Trace : public Room {
   }
 };
 
-TEST_F(Trace, G3_DeepPathsHideNothingOfOthers) {
+TEST_F(Trace, G3_DeepPathFloodHidesNoDom0Writes) {
   std::string path = "d";
   for (int i = 1; i < 900; ++i) path += "/d";
   {
@@ -172,7 +175,7 @@ TEST_F(Trace, G3_DeepPathsHideNothingOfOthers) {
   all_are_in_history();
 }
 
-TEST_F(Trace, G3_ValuesHideNothingOfOthers) {
+TEST_F(Trace, G3_LargeValueFloodHidesNoDom0Writes) {
   std::mt19937_64 random{1};
   int turn = 0;
   {
@@ -188,9 +191,9 @@ TEST_F(Trace, G3_ValuesHideNothingOfOthers) {
   all_are_in_history();
 }
 
-// --- G-4 -------------------------------------------------------------------------
+// --- Small /run ------------------------------------------------------------------
 
-/// /run of a dom0 with 512 MB: a tenth of its memory.
+/// Mounts a file system the size of /run in a 512 MB dom0, which is a tenth of its memory.
 class HasSmallRun {
  protected:
   HasSmallRun() {
@@ -206,9 +209,9 @@ class SmallRun : private HasSmallRun, public Room {
   SmallRun() : Room({"--journal-dir", place_.path() + "/run/journal"}) {}
 };
 
-TEST_F(SmallRun, G4_SixteenGuestsAtTheirQuotasRefuseNoWriteOfDom0) {
+TEST_F(SmallRun, G4_Dom0WritesSucceedWithSixteenGuestsAtQuota) {
   constexpr int kGuests = 16;
-  constexpr int kNodes = 970;  // besides its home and the directories, which hold few names each
+  constexpr int kNodes = 970;  // leaves quota for the domain path and the directories
   const auto name = [](int i) {
     return "n/" + std::to_string(i / 40) + '/' + std::to_string(i % 40);
   };
@@ -225,13 +228,13 @@ TEST_F(SmallRun, G4_SixteenGuestsAtTheirQuotasRefuseNoWriteOfDom0) {
   std::atomic<long> commits = 0;
   std::atomic<long> refused = 0;
   const auto act = [&](FakeGuest& guest) {
-    if (steady_clock::now() >= end) return;  // and their nodes stay
+    if (steady_clock::now() >= end) return;  // leave the nodes in place
     const long round = begun++ / kGuests;
     const std::uint32_t tx = start(guest);
     for (int i = 0; i < kNodes; ++i) {
       EXPECT_EQ(write(guest, name(i), value + std::to_string(round), tx), kOk);
     }
-    // They end together.
+    // Wait for the other guests, so that all commit at the same time.
     ++ready;
     while (ready < (round + 1) * kGuests && steady_clock::now() < end) {
       std::this_thread::sleep_for(milliseconds(1));
@@ -245,10 +248,10 @@ TEST_F(SmallRun, G4_SixteenGuestsAtTheirQuotasRefuseNoWriteOfDom0) {
     }
   };
   write_beside(guests, act, time, milliseconds(5));
-  std::printf("  %ld transactions, %ld refused\n", commits.load(), refused.load());
+  std::printf("  %ld transactions, %ld rejected\n", commits.load(), refused.load());
   EXPECT_EQ(refused, 0);
   EXPECT_GE(commits, kGuests);
-  // The state has 30 MB: /run does not take a second checkpoint.
+  // The state is 30 MB, so a second checkpoint does not fit in /run.
   const std::string newest = read(dom0(), kNumbered);
   EXPECT_EQ(daemon().terminate(), 0);
   EXPECT_FALSE(std::filesystem::is_empty(daemon().state_dir() + "/checkpoints"));

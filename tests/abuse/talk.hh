@@ -1,4 +1,4 @@
-// Requests in one line each, over whatever a client speaks: a ring or a socket.
+// Helpers that send one request over a ring or a socket and return the reply.
 #pragma once
 
 #include <cstdint>
@@ -10,13 +10,14 @@
 
 namespace vxs::abuse {
 
-/// The answer to a request that succeeds and has nothing to say (B0.5).
+/// The reply to a successful request that returns no data (B0.5).
 inline const std::string kOk("OK\0", 3);
 
-/// The payload of the reply, or "!ENOENT" for an error. Throws WireError where nothing answers.
+/// Sends a request and returns the reply's payload. An error is returned as its name prefixed with
+/// '!', such as "!ENOENT". Throws WireError if no reply arrives.
 std::string ask(support::FrameClient& client, std::uint32_t type, std::string_view payload,
                 std::uint32_t tx = 0);
-/// The same with strings that each get a NUL.
+/// As above, with a payload of NUL-terminated strings.
 std::string ask(support::FrameClient& client, std::uint32_t type,
                 std::initializer_list<std::string_view> strings, std::uint32_t tx = 0);
 
@@ -25,16 +26,17 @@ std::string write(support::FrameClient& client, std::string_view path, std::stri
                   std::uint32_t tx = 0);
 std::string mkdir(support::FrameClient& client, std::string_view path, std::uint32_t tx = 0);
 std::string rm(support::FrameClient& client, std::string_view path, std::uint32_t tx = 0);
-/// `entries` as "n0 r5".
+/// `entries` is a space-separated list, such as "n0 r5".
 std::string set_perms(support::FrameClient& client, std::string_view path, std::string_view entries,
                       std::uint32_t tx = 0);
 std::string watch(support::FrameClient& client, std::string_view path, std::string_view token);
-/// A new transaction; 0 if there is none.
+/// Starts a transaction and returns its ID, or 0 on failure.
 std::uint32_t start(support::FrameClient& client);
 std::string commit(support::FrameClient& client, std::uint32_t tx);
-/// CONTROL with a command and its arguments.
+/// Sends CONTROL with a command and its arguments. Strips trailing NULs and newlines from the
+/// reply.
 std::string control(support::FrameClient& client, std::initializer_list<std::string_view> words);
-/// The number behind `key` in CONTROL vxs-status; -1 if there is none.
+/// Returns the numeric value of `key` in the reply to CONTROL vxs-status, or -1 if it is missing.
 long status(support::FrameClient& client, const std::string& key);
 
 }  // namespace vxs::abuse

@@ -1,4 +1,4 @@
-// The note that tells our programs from others.
+// Tests for the ELF note that identifies a binary as vxenstored.
 #include "daemon/host/process/elf_note.hh"
 
 #include <elf.h>
@@ -47,7 +47,7 @@ std::string ours(ElfNote what) {
   return note({kElfNoteName, sizeof kElfNoteName}, kElfNoteType, bytes_of(&what, sizeof what));
 }
 
-/// An ELF file of nothing but notes.
+/// Builds an ELF file that contains only a note segment.
 std::string elf(const std::string& notes) {
   Elf64_Ehdr header{};
   std::memcpy(header.e_ident, ELFMAG, SELFMAG);
@@ -65,9 +65,9 @@ std::string elf(const std::string& notes) {
   return bytes_of(&header, sizeof header) + bytes_of(&segment, sizeof segment) + notes;
 }
 
-TEST(ElfNote, H4_OursHasItAndOthersDoNot) {
+TEST(ElfNote, H4_PresentOnlyInVxenstored) {
   const auto daemon = open_file(built("/daemon/vxenstored"));
-  ASSERT_TRUE(daemon) << "ninja vxenstored";
+  ASSERT_TRUE(daemon) << "vxenstored has not been built: run 'ninja vxenstored'";
   EXPECT_EQ(read_elf_note(daemon.get()), daemon::kOwnElfNote);
   EXPECT_FALSE(read_elf_note(open_file(built("/daemon/vxenstored-supervise")).get()).has_value());
   EXPECT_FALSE(read_elf_note(open_file("/bin/sh").get()).has_value());
@@ -77,7 +77,7 @@ TEST(ElfNote, H4_OursHasItAndOthersDoNot) {
   EXPECT_FALSE(read_elf_note(-1).has_value());
 }
 
-TEST(ElfNote, StandsBesideOthersAndMayBeLongerThanWeKnow) {
+TEST(ElfNote, SkipsOtherNotesAndIgnoresExtraBytes) {
   const ElfNote later{2, 7, 8, 9, 8};
   std::string longer = bytes_of(&later, sizeof later) + "and more";
   const std::string notes = note({"GNU\0", 4}, 3, "some build id") + note("", 1, "") +
@@ -86,7 +86,7 @@ TEST(ElfNote, StandsBesideOthersAndMayBeLongerThanWeKnow) {
   EXPECT_EQ(read_elf_note(file_of(elf(notes)).get()), later);
 }
 
-TEST(ElfNote, IsNotFoundWhereItIsNotWhole) {
+TEST(ElfNote, RejectsTruncatedNote) {
   const std::string whole = elf(ours({}));
   ASSERT_TRUE(read_elf_note(file_of(whole).get()).has_value());
   for (std::size_t size = 0; size < whole.size(); ++size) {
@@ -102,8 +102,8 @@ TEST(ElfNote, IsNotFoundWhereItIsNotWhole) {
           .has_value());
 }
 
-// Whatever a file holds, the reader ends, and reads no byte that is not there.
-TEST(ElfNote, WildFilesAreNoneOfOurs) {
+// The reader must terminate and stay within bounds on any input.
+TEST(ElfNote, HandlesRandomlyCorruptedFiles) {
   const std::string whole = elf(note({"GNU\0", 4}, 3, "id") + ours({}));
   std::mt19937 random(7);
   for (int i = 0; i < 20'000; ++i) {

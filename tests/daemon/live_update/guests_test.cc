@@ -1,4 +1,5 @@
-// Live updates under guests on their rings: each goes on at the byte where it was.
+// Tests live update with guests connected. Each ring must resume at the exact byte where it
+// stopped.
 #include <gmock/gmock.h>
 
 #include <atomic>
@@ -38,11 +39,12 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
     return *(guests_[domid] = std::move(guest));
   }
 
-  /// All that can be under way at once on two rings, before begin_all() and after finish_all() the
-  /// process is another one.
+  /// Puts the rings into every possible in-flight state. The caller replaces the daemon and then
+  /// calls finish_in_flight().
   void begin_all(const std::string& name) {
     name_ = name;
-    // One has sent part of a request that never fits the ring, which the daemon took.
+    // dom1 has sent part of a request that is larger than the ring, and the daemon has read that
+    // part.
     FakeGuest& half = *guests_.at(1);
     half_tx_ = begin(half);
     ASSERT_EQ(write(half, "in/" + name, "one", half_tx_), "");
@@ -51,7 +53,7 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
     ASSERT_TRUE(eventually([&] {
       return half.page().get(GuestPage::kReqCons) == half.page().get(GuestPage::kReqProd);
     }));
-    // One has requests behind each other, whose replies it does not take, and events after them.
+    // dom2 has pipelined requests whose replies it has not read, with an event queued behind them.
     FakeGuest& full = *guests_.at(2);
     full_tx_ = begin(full);
     ASSERT_EQ(write(full, "in/" + name, "two", full_tx_), "");
@@ -62,7 +64,7 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
       return full.page().get(GuestPage::kRspProd) - full.page().get(GuestPage::kRspCons) == 1024;
     }));
     ASSERT_EQ(write(dom0_, "/local/domain/2/watched/" + name, "v"), "");
-    // And one has an event it did not look at.
+    // dom3 has an unread event.
     ASSERT_EQ(write(dom0_, "/local/domain/3/watched/" + name, "v"), "");
   }
   void finish_all() {
@@ -83,13 +85,13 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
     EXPECT_EQ(read(half, "in/" + name_), "one");
     EXPECT_EQ(commit(full, full_tx_), "");
     EXPECT_EQ(read(full, "in/" + name_), "two");
-    // The watches are there still.
+    // The watches are still registered.
     for (const std::uint32_t domid : {1U, 2U, 3U}) {
       EXPECT_EQ(
           write(dom0_, "/local/domain/" + std::to_string(domid) + "/watched/" + name_, "again"),
           "");
       expect_event(domid);
-      EXPECT_FALSE(guests_.at(domid)->receive(20ms).has_value()) << "one reply too many";
+      EXPECT_FALSE(guests_.at(domid)->receive(20ms).has_value()) << "unexpected extra reply";
     }
   }
   void expect_event(std::uint32_t domid) {
@@ -103,7 +105,7 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
   }
 
   const std::string large_ = std::string(4000, 'l');
-  const std::string most_ = std::string(1900, 'm');  // of what a guest may write
+  const std::string most_ = std::string(1900, 'm');  // close to a guest's node size limit
   WireClient dom0_;
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 
@@ -115,14 +117,14 @@ class LiveUpdateGuests : public WithMachine, public LiveUpdate {
   std::uint32_t full_tx_ = 0;
 };
 
-TEST_F(LiveUpdateGuests, F8_AGuestWhoseHandleChangesIsKept) {
+TEST_F(LiveUpdateGuests, F8_KeepsGuestWhoseHandleChanged) {
   FakeGuest& guest = add(1);
   machine_.set_handle(1, {0xa1});
   ASSERT_EQ(update({copy_of_ours("new")}).code, 0);
   EXPECT_TRUE(read(guest, "large") == large_);
 }
 
-TEST_F(LiveUpdateGuests, H5_GuestsGoOnWithAllThatWasUnderWay) {
+TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestState) {
   const std::string copies[] = {copy_of_ours("even"), copy_of_ours("odd")};
   for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
   for (int round = 0; round < 3; ++round) {
@@ -136,8 +138,8 @@ TEST_F(LiveUpdateGuests, H5_GuestsGoOnWithAllThatWasUnderWay) {
   }
 }
 
-// A pause, and the same process as before.
-TEST_F(LiveUpdateGuests, H5_SoTheyDoIfTheNewProgramFails) {
+// After a rollback, guests see only a pause and continue with the old binary.
+TEST_F(LiveUpdateGuests, H5_PreservesInFlightGuestStateOnRollback) {
   for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
   int round = 0;
   for (const char* const mode : {"inherited exit 7", "taken-over signal 9", "at-once exit 1"}) {
@@ -149,8 +151,8 @@ TEST_F(LiveUpdateGuests, H5_SoTheyDoIfTheNewProgramFails) {
   }
 }
 
-// dom0's kernel relays who cannot open the socket (A24), and so does xenstore-control ask then.
-TEST_F(LiveUpdateGuests, H4_A24_TheRingOfDom0sKernelCanAskForOne) {
+// Clients that cannot open the socket, including xenstore-control, use dom0's kernel ring (A24).
+TEST_F(LiveUpdateGuests, H4_A24_CanBeRequestedOverDom0KernelRing) {
   add(1);
   FakeGuest kernel(machine_.machine(), 0);
   const auto ask = [&kernel](const std::string& file) {
@@ -168,7 +170,7 @@ TEST_F(LiveUpdateGuests, H4_A24_TheRingOfDom0sKernelCanAskForOne) {
   EXPECT_EQ(program(), next);
   EXPECT_EQ(commit(kernel, tx), "");
   EXPECT_EQ(read(kernel, "/kernel"), "1");
-  EXPECT_FALSE(kernel.receive(20ms).has_value()) << "one reply too many";
+  EXPECT_FALSE(kernel.receive(20ms).has_value()) << "unexpected extra reply";
   EXPECT_EQ(write(*guests_.at(1), "x", "1"), "");
 }
 
@@ -177,7 +179,7 @@ class LiveUpdateGuestsDisk : public LiveUpdateGuests {
   LiveUpdateGuestsDisk() : LiveUpdateGuests(on_slow_disk(), "/tmp") {}
 };
 
-TEST_F(LiveUpdateGuestsDisk, H5_GuestsGoOnWithAllThatWasUnderWay) {
+TEST_F(LiveUpdateGuestsDisk, H5_PreservesInFlightGuestState) {
   for (const std::uint32_t domid : {1U, 2U, 3U}) add(domid);
   begin_all("one");
   const Result result = update({copy_of_ours("next")});
@@ -185,8 +187,8 @@ TEST_F(LiveUpdateGuestsDisk, H5_GuestsGoOnWithAllThatWasUnderWay) {
   finish_all();
 }
 
-// It may have missed something: its watches fire once.
-TEST_F(LiveUpdateGuests, H12_ARingThatCannotBeMappedWaitsAndItsDomainStays) {
+// The guest receives its events and replies once its ring can be mapped again.
+TEST_F(LiveUpdateGuests, H12_UnmappableRingIsRetriedAndDomainIsKept) {
   for (const std::uint32_t domid : {1U, 2U}) add(domid);
   ASSERT_EQ(write(*guests_.at(1), "watched", "before"), "");
   ASSERT_THAT(guests_.at(1)->drain(), testing::SizeIs(1));
@@ -198,8 +200,8 @@ TEST_F(LiveUpdateGuests, H12_ARingThatCannotBeMappedWaitsAndItsDomainStays) {
   };
   EXPECT_EQ(is_introduced("1"), zstrings({"T"}));
   EXPECT_EQ(read(dom0_, "/local/domain/1/watched"), "before");
-  EXPECT_EQ(write(*guests_.at(2), "a", "b"), "") << "nobody else is concerned";
-  // The event is queued while the ring waits, and survives a crash.
+  EXPECT_EQ(write(*guests_.at(2), "a", "b"), "") << "other guests should be unaffected";
+  // The event is queued while the ring is unmapped, and survives a crash.
   ASSERT_EQ(write(dom0_, "/local/domain/1/watched", "meanwhile"), "");
   kill_daemon();
   EXPECT_EQ(is_introduced("1"), zstrings({"T"}));
@@ -221,7 +223,7 @@ TEST_F(LiveUpdateGuests, H12_ARingThatCannotBeMappedWaitsAndItsDomainStays) {
   EXPECT_EQ(guests_.at(1)->page().get(GuestPage::kError), 0U);
 }
 
-TEST_F(LiveUpdateGuests, H5_BusyGuestsAreAnsweredRightThroughManyUpdates) {
+TEST_F(LiveUpdateGuests, H5_BusyGuestsGetCorrectRepliesAcrossManyUpdates) {
   const std::string copies[] = {copy_of_ours("even"), copy_of_ours("odd")};
   constexpr std::uint32_t kGuests = 3;
   for (std::uint32_t domid = 1; domid <= kGuests; ++domid) add(domid);
@@ -253,7 +255,7 @@ TEST_F(LiveUpdateGuests, H5_BusyGuestsAreAnsweredRightThroughManyUpdates) {
   for (const auto& error : wrong) EXPECT_EQ(error, "");
 }
 
-// What is bound, mapped and introduced is so once, whoever serves.
+// Each new daemon must end up with the same number of bound event channels as the old one.
 TEST_F(LiveUpdateGuests, H5_ManyUpdatesLeakNoEventChannels) {
   const std::string copies[] = {copy_of_ours("even"), copy_of_ours("odd")};
   FakeGuest& guest = add(1);

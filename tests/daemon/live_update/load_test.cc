@@ -1,4 +1,4 @@
-// Live updates under load: clients that check what they were promised notice nothing.
+// Tests live update under load. Clients verify every reply and event, and must see no errors.
 #include <algorithm>
 #include <atomic>
 #include <thread>
@@ -8,7 +8,8 @@
 namespace vxs::test {
 namespace {
 
-/// Counts in a node of its own, sees its own events, and has a transaction open across everything.
+/// A client that increments a counter in its own node and checks its own watch events. Each round
+/// runs with a transaction open.
 class Counting {
  public:
   Counting(const std::string& socket, int number)
@@ -36,23 +37,24 @@ class Counting {
   void work(const std::atomic<bool>& stop) {
     const std::string ok("OK\0", 3);
     check(call(support::kWatch, zstrings({path_, "t"})) == ok, "WATCH");
-    check(call(support::kWrite, zstrings({path_})) == ok, "the first WRITE");
+    check(call(support::kWrite, zstrings({path_})) == ok, "initial WRITE");
     while (!stop && problem.empty()) {
       ++rounds;
       const std::string value = std::to_string(rounds);
       const auto tx =
           static_cast<std::uint32_t>(std::stoul(call(support::kTransactionStart, zstrings({""}))));
-      check(call(support::kWrite, zstrings({path_ + "/tx"}) + value, tx) == ok, "WRITE in it");
+      check(call(support::kWrite, zstrings({path_ + "/tx"}) + value, tx) == ok,
+            "WRITE in transaction");
       (void)client_.take_events();
       check(call(support::kWrite, zstrings({path_}) + value) == ok, "WRITE");
       bool seen = false;
       for (const auto& event : client_.drain()) seen = seen || event.path == path_;
       check(seen, "no event");
       check(call(support::kRead, zstrings({path_})) == value, "READ");
-      check(call(support::kRead, zstrings({path_ + "/tx"}), tx) == value, "READ in it");
+      check(call(support::kRead, zstrings({path_ + "/tx"}), tx) == value, "READ in transaction");
       const std::string ended = call(support::kTransactionEnd, zstrings({"T"}), tx);
-      check(ended == ok, "END: " + ended);
-      check(call(support::kRead, zstrings({path_ + "/tx"})) == value, "READ of what was committed");
+      check(ended == ok, "TRANSACTION_END: " + ended);
+      check(call(support::kRead, zstrings({path_ + "/tx"})) == value, "READ after commit");
     }
   }
 
@@ -60,7 +62,7 @@ class Counting {
   WireClient client_;
 };
 
-TEST_F(LiveUpdate, H5_UnderLoadNobodyNoticesAndNothingIsLost) {
+TEST_F(LiveUpdate, H5_LosesNothingUnderLoad) {
   const std::string even = copy_of_ours("even");
   const std::string odd = copy_of_ours("odd");
   std::vector<std::unique_ptr<Counting>> clients;

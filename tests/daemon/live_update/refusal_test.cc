@@ -1,4 +1,4 @@
-// Live updates that cannot be, and new programs that do not take over: the old one goes on.
+// Tests live updates that are refused or rolled back. The old binary must keep serving.
 #include <gmock/gmock.h>
 #include <sys/stat.h>
 
@@ -24,7 +24,7 @@ using support::Frame;
 using testing::HasSubstr;
 using testing::Not;
 
-/// A client with something to lose.
+/// A client with a committed write and an open transaction, both of which must survive.
 struct Session {
   explicit Session(WireClient connected) : client(std::move(connected)) {
     (void)client.call(support::kWrite, zstrings({"/mine"}) + "1");
@@ -53,7 +53,7 @@ std::map<std::string, std::string> contents(const std::string& directory) {
 class LiveUpdateRefused : public LiveUpdate {
  protected:
   explicit LiveUpdateRefused(std::vector<std::string> more = {}) : LiveUpdate(std::move(more)) {}
-  /// The update of a program that is never ready.
+  /// Runs an update whose new binary never becomes ready, and checks that it is rolled back.
   void expect_fall_back(std::vector<std::string> words, const std::string& why) {
     Session session(client());
     const pid_t before = daemon();
@@ -64,7 +64,7 @@ class LiveUpdateRefused : public LiveUpdate {
     expect_the_old_one_goes_on(before);
     session.expect_nothing_lost();
   }
-  /// One that is not even tried.
+  /// Runs an update that must be refused without stopping the daemon.
   void expect_refusal(std::vector<std::string> words, const std::string& why) {
     Session session(client());
     const pid_t before = daemon();
@@ -76,27 +76,27 @@ class LiveUpdateRefused : public LiveUpdate {
   }
 };
 
-TEST_F(LiveUpdateRefused, H4_AFileThatIsNotThereOrNotExecutable) {
+TEST_F(LiveUpdateRefused, H4_RejectsMissingOrNonExecutableFile) {
   expect_refusal({supervisor.dir() + "/missing"}, "File not accessible.");
   std::ofstream(supervisor.dir() + "/text") << "text\n";
   expect_refusal({supervisor.dir() + "/text"}, "File not executable.");
   expect_refusal({supervisor.dir()}, "File not executable.");
 }
 
-// It ended itself, and the host's store was empty.
-TEST_F(LiveUpdateRefused, Bug_ACDaemonWhereThereIsNoXen) {
+// Regression test: C xenstored exited after the handover, leaving the host's store empty.
+TEST_F(LiveUpdateRefused, Bug_RejectsCXenstoredWithoutXen) {
   expect_refusal({support::xen_program("xenstored")}, "The daemon is running without Xen");
 }
 
-TEST_F(LiveUpdateRefused, H4_AnotherLiveUpdateSession) {
+TEST_F(LiveUpdateRefused, H4_RejectsConcurrentSession) {
   WireClient other = client();
   ASSERT_EQ(other.call(support::kControl, zstrings({"live-update", "-f", dummy()})).payload,
             std::string("OK\0", 3));
   expect_refusal({dummy()}, "live-update session already active.");
 }
 
-// Bug: once it had taken over it was started again for ever.
-TEST_F(LiveUpdateRefused, Bug_H5_AProgramThatNeverGetsAsFarAsToServe) {
+// Regression test: a binary that failed after taking over was restarted indefinitely.
+TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfBinaryExitsBeforeServing) {
   for (const std::string when : {"at-once", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
     let_dummy(when + " exit 7");
@@ -108,9 +108,10 @@ TEST_F(LiveUpdateRefused, Bug_H5_AProgramThatNeverGetsAsFarAsToServe) {
   }
 }
 
-// The note says OK by then, and its first record is in the journal.
-TEST_F(LiveUpdateRefused, Bug_H5_OursThatFailsOnceItTookOver) {
-  // Its pid is written when it can serve.
+// When the new binary fails, the update marker already holds "OK" and the binary's first record is
+// in the journal.
+TEST_F(LiveUpdateRefused, Bug_H5_RollsBackIfVxenstoredFailsAfterTakeover) {
+  // The pid file is written only when the daemon can serve, so a FIFO there causes a late failure.
   const std::string not_written = supervisor.dir() + "/fifo";
   ASSERT_EQ(::mkfifo(not_written.c_str(), 0600), 0);
   expect_fall_back({"-c",
@@ -120,13 +121,14 @@ TEST_F(LiveUpdateRefused, Bug_H5_OursThatFailsOnceItTookOver) {
                    "the new binary exited with status 1.");
 }
 
-// Their clients would have lost their connections, or the successor what it cannot read.
-TEST_F(LiveUpdateRefused, H5_AVxenstoredOfAnotherTime) {
+// With an incompatible version, clients would lose their connections or the new daemon would lose
+// the state that it cannot read.
+TEST_F(LiveUpdateRefused, H5_RejectsIncompatibleVersions) {
   using Note = process::ElfNote;
   const auto copy_with = [&](const std::string& name, const std::function<void(Note&)>& change) {
     const std::string path = copy_of_ours(name);
     std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
-    std::string program(64 * 1024, '\0');  // the daemon looks no further for the note
+    std::string program(64 * 1024, '\0');  // the daemon searches only this far for the note
     file.read(program.data(), std::ssize(program));
     const std::string head("\x0b\0\0\0\x14\0\0\0\1\0\0\0vxenstored\0\0", 24);
     const std::size_t at = program.find(head);
@@ -150,13 +152,13 @@ TEST_F(LiveUpdateRefused, H5_AVxenstoredOfAnotherTime) {
       "The file is a newer vxenstored that cannot restore the running daemon's connections.");
 }
 
-TEST_F(LiveUpdateRefused, H5_AProgramThatIsCutShort) {
+TEST_F(LiveUpdateRefused, H5_RollsBackTruncatedBinary) {
   const std::string cut = copy_of_ours("cut");
-  std::filesystem::resize_file(cut, 256 * 1024);  // its note, and some of its code
+  std::filesystem::resize_file(cut, 256 * 1024);  // keeps the ELF note and part of the code
   expect_fall_back({cut}, "it ");
 }
 
-TEST_F(LiveUpdateRefused, H5_AnotherJournalIsAnotherState) {
+TEST_F(LiveUpdateRefused, H5_RollsBackIfJournalDiffers) {
   expect_fall_back({"-c",
                     "--xen off --state-dir " + supervisor.state_dir() + " --journal-dir " +
                         supervisor.dir() + "/other",
@@ -164,7 +166,7 @@ TEST_F(LiveUpdateRefused, H5_AnotherJournalIsAnotherState) {
                    "recovered the state at #0");
 }
 
-TEST_F(LiveUpdateRefused, H5_OptionsThatWouldEndConnections) {
+TEST_F(LiveUpdateRefused, H5_RollsBackIfOptionsWouldDropConnections) {
   expect_fall_back({"-c",
                     "--preserve-connections off --xen off --state-dir " + supervisor.state_dir() +
                         " --journal-dir " + supervisor.journal_dir(),
@@ -172,13 +174,13 @@ TEST_F(LiveUpdateRefused, H5_OptionsThatWouldEndConnections) {
                    "these options disable preserve-connections");
 }
 
-TEST_F(LiveUpdateRefused, H5_OptionsThatAreNone) {
+TEST_F(LiveUpdateRefused, H5_RollsBackOnInvalidOptions) {
   expect_fall_back({"-c", "--nonsense", copy_of_ours("next")},
                    "the new binary exited with status 1: ");
 }
 
-// Equal numbers of records, and another tree.
-TEST_F(LiveUpdateRefused, H5_AnotherTreeAtTheSameSeq) {
+// The two journals have the same number of records but produce different trees.
+TEST_F(LiveUpdateRefused, H5_RollsBackIfTreeDiffersAtSameSeq) {
   support::VxenstoredOptions options;
   options.parent_dir = "/dev/shm";
   support::VxenstoredProcess other(options);
@@ -205,12 +207,13 @@ TEST_F(LiveUpdateRefused, H5_AnotherTreeAtTheSameSeq) {
   EXPECT_THAT(result.output, HasSubstr("the recovered tree differs from the old daemon's"));
   expect_the_old_one_goes_on(before);
   EXPECT_EQ(read(here, "/value"), "one");
-  EXPECT_TRUE(contents(other.journal_dir()) == journal) << "a new program writes nothing before";
+  EXPECT_TRUE(contents(other.journal_dir()) == journal)
+      << "the new binary must not write before it takes over";
 }
 
-// Bug: ours ended with success when it was asked whether it could go on, and then ended at once:
-// the host had no Xenstore.
-TEST(Oxenstored, Bug_H13_GivesItsPlaceToOursIfThatCanGoOn) {
+// Regression test: vxenstored passed oxenstored's compatibility check but then exited immediately,
+// leaving the host without Xenstore.
+TEST(Oxenstored, Bug_H13_HandsOverOnlyIfVxenstoredCanStart) {
   const support::TempDir dir("/dev/shm");
   auto oxenstored = support::StockDaemon::start_oxenstored(dir.path());
   WireClient client(oxenstored.socket_path());
@@ -232,7 +235,7 @@ class LiveUpdateHangs : public LiveUpdateRefused {
   LiveUpdateHangs() : LiveUpdateRefused({"-w", "update=2"}) {}
 };
 
-TEST_F(LiveUpdateHangs, Bug_H5_AProgramThatHangsIsEnded) {
+TEST_F(LiveUpdateHangs, Bug_H5_KillsHungBinary) {
   for (const std::string when : {"at-once", "inherited", "taken-over"}) {
     SCOPED_TRACE(when);
     let_dummy(when + " hang");
@@ -245,7 +248,7 @@ class LiveUpdateVolatile : public LiveUpdateRefused {
   LiveUpdateVolatile() : LiveUpdateRefused({"--preserve-connections", "off"}) {}
 };
 
-TEST_F(LiveUpdateVolatile, H5_ConnectionsThatWouldEndAreNotGivenUp) {
+TEST_F(LiveUpdateVolatile, H5_RefusesUpdateIfConnectionsAreNotPreserved) {
   expect_refusal({copy_of_ours("next")}, "Connections are not preserved");
 }
 

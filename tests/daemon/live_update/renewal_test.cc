@@ -1,4 +1,5 @@
-// A package brings a new supervisor, too. The one that runs becomes it after a live update.
+// A package upgrade also replaces the supervisor binary. After a live update, the running
+// supervisor must re-execute the new one.
 #include <gtest/gtest.h>
 
 #include <csignal>
@@ -15,7 +16,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// The daemon form, whose supervisor is a process of the same program.
+/// Runs vxenstored in daemon mode, where the supervisor and the daemon use the same binary.
 class Renewal : public testing::Test {
  protected:
   Renewal() {
@@ -33,7 +34,7 @@ class Renewal : public testing::Test {
     EXPECT_TRUE(eventually([&] { return ::kill(last, 0) != 0; }));
   }
 
-  /// As a package manager does: the file of a running program is not written, but replaced.
+  /// Replaces the binary by renaming a new file over it, as a package manager does.
   void install() const {
     fs::copy_file(std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored",
                   program_ + ".new");
@@ -57,7 +58,7 @@ class Renewal : public testing::Test {
   const std::string program_ = dir_.path() + "/vxenstored";
 };
 
-TEST_F(Renewal, H7_TheSupervisorBecomesTheInstalledVersionToo) {
+TEST_F(Renewal, H7_SupervisorSwitchesToInstalledBinary) {
   const pid_t before = pid();
   WireClient stays = client();
   ASSERT_EQ(stays.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
@@ -72,7 +73,7 @@ TEST_F(Renewal, H7_TheSupervisorBecomesTheInstalledVersionToo) {
   EXPECT_EQ(stays.drain().size(), 1U);
   EXPECT_EQ(pid(), before);
 
-  // It keeps all that the one before kept.
+  // The new supervisor holds all the descriptors of the old one, so clients survive a daemon crash.
   pid_t daemon = 0;
   const std::string process = std::to_string(before);
   ASSERT_TRUE(std::ifstream("/proc/" + process + "/task/" + process + "/children") >> daemon);

@@ -1,6 +1,6 @@
-// A program with vxenstored's note that is none: the new program of a live update that goes wrong.
-// What it does stands in the file update-mode of the run directory: when ("at-once", "inherited" or
-// "taken-over"), and what ("exit N", "signal N" or "hang").
+// A stand-in for a new binary that fails during a live update. It carries vxenstored's ELF note but
+// never serves. The file update-mode in the run directory specifies when it fails ("at-once",
+// "inherited" or "taken-over") and how ("exit N", "signal N" or "hang").
 #include <signal.h>
 #include <unistd.h>
 
@@ -12,7 +12,8 @@
 
 namespace {
 
-// False: this is not what the supervisor says to the new program of a live update.
+// Connects to the supervisor and, if `take_over` is set, reports the takeover. Returns false if
+// that fails or if the supervisor did not start this process for a live update.
 bool begin(bool takes_over) {
   vxs::supervisor::Inheritance inheritance;
   auto supervisor = vxs::supervisor::Client::adopt(inheritance);

@@ -57,7 +57,7 @@ LiveUpdate::LiveUpdate(std::vector<std::string> more, const std::string& parent,
 
 LiveUpdate::~LiveUpdate() {
   if (supervisor.terminate(kPatience)) return;
-  // One whose supervisor is killed starts another.
+  // A daemon whose supervisor is killed starts a new one, so kill every process of this test.
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
     const std::string pid = entry.path().filename().string();
     if (pid.find_first_not_of("0123456789") != std::string::npos) continue;
@@ -69,7 +69,7 @@ LiveUpdate::~LiveUpdate() {
 }
 
 void LiveUpdate::TearDown() {
-  if (HasFailure()) std::printf("the daemons said:\n%s\n", supervisor.output().c_str());
+  if (HasFailure()) std::printf("daemon log:\n%s\n", supervisor.output().c_str());
 }
 
 pid_t LiveUpdate::daemon() const {
@@ -122,7 +122,7 @@ LiveUpdate::Result LiveUpdate::update(std::vector<std::string> words) const {
 
 void LiveUpdate::expect_the_old_one_goes_on(pid_t before) {
   EXPECT_NE(program().find("/daemon/vxenstored"), std::string::npos) << program();
-  EXPECT_NE(daemon(), before) << "it was started again";
+  EXPECT_NE(daemon(), before) << "the daemon should have been restarted";
   WireClient later = client();
   EXPECT_EQ(write(later, "/after", "1"), "");
 }

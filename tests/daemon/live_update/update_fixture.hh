@@ -1,7 +1,8 @@
-// A supervised daemon that is updated with the packaged xenstore-control.
+// Fixture for live update tests: a supervised daemon that is updated with the distribution's
+// xenstore-control.
 //
-// Between two versions: VXS_BUILD_DIR names the one that is there first, and VXS_UPDATE_TO the
-// program of the other.
+// To test an update between two versions, set VXS_BUILD_DIR to the build directory of the old
+// version and VXS_UPDATE_TO to the binary of the new one.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -28,8 +29,8 @@ using support::kPatience;
 using support::WireClient;
 using support::zstrings;
 
-/// Options for a journal on a disk. The timeouts are long, because one sync may take longer than a
-/// new program has by default, and guests take no events meanwhile.
+/// Returns the daemon options for a journal on disk. The timeouts are long because a single sync
+/// can exceed the default update timeout, and guests read no events in the meantime.
 inline std::vector<std::string> on_slow_disk() {
   return {"--durability", "disk", "-w", "update=60", "-w", "watch-event=120"};
 }
@@ -38,8 +39,8 @@ inline std::vector<std::string> on_slow_disk() {
 class Asking {
  public:
   Asking(const std::string& rundir, const std::vector<std::string>& words);
-  /// Its exit code; -1 after a signal, or if it does not end. 0: the update took place, 3: it did
-  /// not, and output() says why.
+  /// Waits for the command and returns its exit code: 0 if the update succeeded, or 3 if it failed
+  /// (see output() for the reason). Returns -1 on a timeout or if a signal killed the command.
   int end(std::chrono::milliseconds patience = kPatience);
   [[nodiscard]] std::string output() const;
 
@@ -50,24 +51,24 @@ class Asking {
 
 class LiveUpdate : public testing::Test {
  protected:
-  /// `machine`: of support::FakeMachine, for guests.
+  /// `machine` is the directory of a support::FakeMachine, for tests that need guests.
   explicit LiveUpdate(std::vector<std::string> more = {}, const std::string& parent = "/dev/shm",
                       const std::string& machine = "");
   ~LiveUpdate() override;
   void TearDown() override;
 
-  /// The daemon's pid; waits until there is one.
+  /// Returns the daemon's pid, waiting for the daemon to start if necessary.
   [[nodiscard]] pid_t daemon() const;
-  /// The supervisor's; the daemon is the first.
+  /// Returns the supervisor's child processes. The daemon comes first.
   [[nodiscard]] std::vector<pid_t> children() const;
-  /// The file it runs.
+  /// Returns the path of the binary that the daemon is running.
   [[nodiscard]] std::string program() const;
-  /// SIGKILL; returns when it is gone.
+  /// Sends SIGKILL to the daemon and waits until the process is gone.
   void kill_daemon() const;
 
-  /// A copy of our program, in the test's directory.
+  /// Copies the vxenstored binary into the test's directory and returns the new path.
   std::string copy_of_ours(const std::string& name) const;
-  /// What the dummy does when it is started.
+  /// Sets how the dummy binary fails. See update_dummy.cc.
   void let_dummy(const std::string& mode) const;
   [[nodiscard]] static std::string dummy();
 
@@ -76,7 +77,8 @@ class LiveUpdate : public testing::Test {
     std::string output;
   };
   [[nodiscard]] Result update(std::vector<std::string> words) const;
-  /// Once more after a failure: the old program is there, and was never away for its clients.
+  /// Checks that the old binary was restarted after a failed update and is serving clients.
+  /// `before` is the daemon's pid before the update.
   void expect_the_old_one_goes_on(pid_t before);
 
   [[nodiscard]] WireClient client() const { return WireClient(supervisor.socket_path()); }
@@ -89,7 +91,7 @@ class LiveUpdate : public testing::Test {
   support::VxenstoredProcess supervisor;
 };
 
-/// A base beside LiveUpdate, named before it: the machine is there before the daemon, and after it.
+/// Inherit from this class before LiveUpdate, so that the machine outlives the daemon.
 class WithMachine {
  protected:
   support::FakeMachine machine_;

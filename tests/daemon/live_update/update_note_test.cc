@@ -19,7 +19,7 @@ UpdateNote sample() {
           .text = ""};
 }
 
-TEST(UpdateNote, IsReadAsItWasWritten) {
+TEST(UpdateNote, RoundTrips) {
   const auto fd = sample().write();
   ASSERT_TRUE(fd);
   const auto read = UpdateNote::read(fd.get());
@@ -35,11 +35,12 @@ TEST(UpdateNote, IsReadAsItWasWritten) {
   EXPECT_EQ(read->text, "");
 }
 
-TEST(UpdateNote, TheNewProgramsReasonCountsUntilItTookOver) {
+TEST(UpdateNote, RecordsFailureReasonOnlyBeforeTakeover) {
   auto note = sample();
   const auto fd = note.write();
   UpdateNote::tell(fd.get(), std::string(5000, 'x'));
-  EXPECT_EQ(UpdateNote::read(fd.get())->text, std::string(895, 'x')) << "long ones are cut";
+  EXPECT_EQ(UpdateNote::read(fd.get())->text, std::string(895, 'x'))
+      << "a long reason should be truncated";
   note.stage = UpdateNote::Stage::kTakenOver;
   note.text = "OK";
   ASSERT_TRUE(note.write_to(fd.get()));
@@ -47,7 +48,7 @@ TEST(UpdateNote, TheNewProgramsReasonCountsUntilItTookOver) {
   EXPECT_EQ(UpdateNote::read(fd.get())->text, "OK");
 }
 
-TEST(UpdateNote, OtherFilesAreNone) {
+TEST(UpdateNote, RejectsInvalidFiles) {
   EXPECT_FALSE(UpdateNote::read(-1).has_value());
   const process::Descriptor empty(::memfd_create("empty", MFD_CLOEXEC));
   EXPECT_FALSE(UpdateNote::read(empty.get()).has_value());

@@ -1,4 +1,4 @@
-// Live update from vxenstored to another vxenstored, by xenstore-control (H4 to H7).
+// Tests live update from one vxenstored to another, using xenstore-control (H4 to H7).
 #include <gmock/gmock.h>
 #include <signal.h>
 
@@ -17,7 +17,7 @@ using support::Frame;
 using testing::ElementsAre;
 using testing::HasSubstr;
 
-TEST_F(LiveUpdate, H5_H7_ACopyOfOursTakesOverAndNobodyNotices) {
+TEST_F(LiveUpdate, H5_H7_IsTransparentToClients) {
   const std::string next = copy_of_ours("next");
   WireClient one = client();
   WireClient watcher = client();
@@ -44,7 +44,7 @@ TEST_F(LiveUpdate, H5_H7_ACopyOfOursTakesOverAndNobodyNotices) {
   EXPECT_EQ(half.reply().req_id, 9U);
   EXPECT_EQ(read(one, "/in"), "ENOENT");
   EXPECT_EQ(read(one, "/in", tx), "transaction");
-  EXPECT_EQ(commit(one, tx), "") << "transactions stay open";
+  EXPECT_EQ(commit(one, tx), "") << "the transaction should survive the update";
   EXPECT_EQ(read(one, "/in"), "transaction");
   EXPECT_EQ(write(one, "/a", "2"), "");
   EXPECT_THAT(watcher.drain(), testing::Contains(Event{"/a", "token"}));
@@ -53,7 +53,7 @@ TEST_F(LiveUpdate, H5_H7_ACopyOfOursTakesOverAndNobodyNotices) {
   }));
 }
 
-TEST_F(LiveUpdate, H5_TheNewProgramIsWhatIsStartedAgain) {
+TEST_F(LiveUpdate, H5_RestartUsesNewBinary) {
   const std::string next = copy_of_ours("next");
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
@@ -61,7 +61,7 @@ TEST_F(LiveUpdate, H5_TheNewProgramIsWhatIsStartedAgain) {
   kill_daemon();
   EXPECT_EQ(read(one, "/a"), "1");
   EXPECT_EQ(program(), next);
-  // And back, to the one that was built.
+  // Update back to the original binary.
   const std::string built = std::string(std::getenv("VXS_BUILD_DIR")) + "/daemon/vxenstored";
   EXPECT_EQ(update({built}).code, 0);
   EXPECT_EQ(read(one, "/a"), "1");
@@ -70,8 +70,9 @@ TEST_F(LiveUpdate, H5_TheNewProgramIsWhatIsStartedAgain) {
   EXPECT_THAT(program(), HasSubstr("/daemon/vxenstored"));
 }
 
-// A supervisor that is started because the one before died knows the first program only.
-TEST_F(LiveUpdate, Bug_TheNextSupervisorStartsTheNewProgramToo) {
+// Regression test: a supervisor that was started after a supervisor crash ran the original binary
+// instead of the updated one.
+TEST_F(LiveUpdate, Bug_ReplacementSupervisorUsesNewBinary) {
   const std::string next = copy_of_ours("next");
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
@@ -82,10 +83,10 @@ TEST_F(LiveUpdate, Bug_TheNextSupervisorStartsTheNewProgramToo) {
     return supervisor.output().find("resuming after a supervisor crash") != std::string::npos;
   }));
   EXPECT_EQ(read(one, "/a"), "1");
-  std::this_thread::sleep_for(200ms);  // it is being told what there is
+  std::this_thread::sleep_for(200ms);  // let the daemon send its state to the new supervisor
   ASSERT_EQ(::kill(served_by, SIGKILL), 0);
   EXPECT_EQ(read(one, "/a"), "1");
-  // All that is left of this daemon runs the new program: end it, supervisor first.
+  // Check that the restarted daemon runs the new binary, then stop it through its supervisor.
   std::ifstream file(supervisor.dir() + "/pid");
   pid_t other = 0;
   ASSERT_TRUE(file >> other);
@@ -98,7 +99,7 @@ TEST_F(LiveUpdate, Bug_TheNextSupervisorStartsTheNewProgramToo) {
   EXPECT_TRUE(eventually([&] { return ::kill(child, 0) != 0; }));
 }
 
-TEST_F(LiveUpdate, H4_ANewCommandLineIsUsed) {
+TEST_F(LiveUpdate, H4_AppliesNewCommandLine) {
   const std::string next = copy_of_ours("next");
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
@@ -111,8 +112,9 @@ TEST_F(LiveUpdate, H4_ANewCommandLineIsUsed) {
   EXPECT_THAT(quota.payload, HasSubstr("77"));
 }
 
-// What the request is about survives its process: whenever that is killed, it is answered, once.
-TEST_F(LiveUpdate, H5_TheRequestIsAnsweredOnceWheneverTheDaemonIsKilled) {
+// The update request outlives the process. It gets exactly one reply regardless of when the daemon
+// is killed.
+TEST_F(LiveUpdate, H5_RepliesExactlyOnceIfDaemonIsKilled) {
   const std::string even = copy_of_ours("even");
   const std::string odd = copy_of_ours("odd");
   WireClient one = client();
@@ -125,7 +127,7 @@ TEST_F(LiveUpdate, H5_TheRequestIsAnsweredOnceWheneverTheDaemonIsKilled) {
   constexpr int kRounds = 24;
   for (int i = 0; i < kRounds; ++i) {
     SCOPED_TRACE(i);
-    // Asked by hand, to see one reply too many.
+    // Send the request directly rather than with xenstore-control, to detect a duplicate reply.
     WireClient asker = client();
     const std::string next = i % 2 == 0 ? even : odd;
     ASSERT_EQ(asker.call(support::kControl, zstrings({"live-update", "-f", next})).payload,
@@ -145,14 +147,14 @@ TEST_F(LiveUpdate, H5_TheRequestIsAnsweredOnceWheneverTheDaemonIsKilled) {
     const bool ok = reply.payload == std::string("OK\0", 3);
     EXPECT_TRUE(ok || !undisturbed) << reply.payload;
     ok ? ++took_place : ++failed;
-    EXPECT_FALSE(asker.receive(20ms).has_value()) << "one reply too many";
+    EXPECT_FALSE(asker.receive(20ms).has_value()) << "unexpected extra reply";
     EXPECT_EQ(write(one, "/n", std::to_string(i)), "");
     EXPECT_EQ(read(watcher, "/n"), std::to_string(i));
   }
-  std::printf("%d took place, %d did not\n", took_place, failed);
+  std::printf("%d updates succeeded, %d failed\n", took_place, failed);
   EXPECT_EQ(commit(one, tx), "");
   EXPECT_EQ(read(one, "/kept"), "open all the time");
-  EXPECT_GT(failed, 0) << "no kill was early enough";
+  EXPECT_GT(failed, 0) << "no kill came early enough to make an update fail";
 }
 
 class LiveUpdateDisk : public LiveUpdate {
@@ -160,7 +162,7 @@ class LiveUpdateDisk : public LiveUpdate {
   LiveUpdateDisk() : LiveUpdate(on_slow_disk(), "/tmp") {}
 };
 
-TEST_F(LiveUpdateDisk, H5_WhatTheDiskHoldsBackIsFinishedFirst) {
+TEST_F(LiveUpdateDisk, H5_WaitsForPendingDiskWrites) {
   const std::string next = copy_of_ours("next");
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
@@ -169,7 +171,7 @@ TEST_F(LiveUpdateDisk, H5_WhatTheDiskHoldsBackIsFinishedFirst) {
     Asking asking(supervisor.dir(), {next});
     for (int k = 0; k < 50; ++k) ASSERT_EQ(write(one, "/a", std::to_string(k)), "");
     Result result{.code = asking.end(), .output = asking.output()};
-    // The daemon waits two seconds for a write that the disk holds back, and then refuses.
+    // The daemon waits two seconds for a stalled disk write and then refuses the update.
     if (disk.saw_a_stall() &&
         result.output.find("waiting for the latest journal records") != std::string::npos) {
       result = update({next});

@@ -1,4 +1,4 @@
-// The area: its slots come and go, a successor takes it up, and a poison request is recognised.
+// Tests for SessionArea: slot allocation, adoption by a successor, and poison request detection.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -14,7 +14,7 @@ namespace {
 
 using testing::HasSubstr;
 
-TEST(SessionArea, ItsWordsOutliveTheProcess) {
+TEST(SessionArea, HeaderFieldsSurviveRestart) {
   auto area = make_area();
   EXPECT_EQ(area->published_seq(), 0U);
   EXPECT_EQ(area->restarts(), 0U);
@@ -29,16 +29,16 @@ TEST(SessionArea, ItsWordsOutliveTheProcess) {
   EXPECT_EQ(area->slot_count(), kSmall.slots);
 }
 
-TEST(SessionArea, TheDefaultSizeCanBeHad) {
+TEST(SessionArea, DefaultSizeAreaIsSparse) {
   auto area = make_area({});
   EXPECT_LT(pages_of(area->fd()), 20U);
   open_slot(*area, 1);
   area = restart(std::move(area));
   EXPECT_NE(find_slot(*area, 1), nullptr);
-  EXPECT_LT(pages_of(area->fd()), 25U) << "adoption touches no free slot";
+  EXPECT_LT(pages_of(area->fd()), 25U) << "adoption must not touch free slots";
 }
 
-TEST(SessionArea, WithoutAFreeSlotNoConnectionIsKept) {
+TEST(SessionArea, OpenSlotFailsWhenFull) {
   auto area = make_area();
   for (ConnectionId id = 1; id <= kSmall.slots; ++id) open_slot(*area, id);
   const auto refused = area->open_slot({.connection = 99, .peer = {}});
@@ -54,7 +54,7 @@ TEST(SessionArea, WithoutAFreeSlotNoConnectionIsKept) {
   EXPECT_NE(find_slot(*area, 99), nullptr);
 }
 
-TEST(SessionArea, ASlotBeginsEmptyWhateverItsPredecessorLeft) {
+TEST(SessionArea, ReusedSlotStartsEmpty) {
   auto area = make_area();
   Pair pair = make_pair();
   SessionSlot& first = open_slot(*area, 1);
@@ -81,7 +81,7 @@ TEST(SessionArea, ASlotBeginsEmptyWhateverItsPredecessorLeft) {
   }
 }
 
-TEST(SessionArea, ClosedConnectionsGiveTheirMemoryBack) {
+TEST(SessionArea, ClosingSlotsFreesMemory) {
   auto area = make_area({.slots = 100, .output_limit = 1 << 20, .log_limit = 1 << 20});
   const std::uint64_t before = pages_of(area->fd());
   for (ConnectionId id = 1; id <= 100; ++id) {
@@ -91,12 +91,13 @@ TEST(SessionArea, ClosedConnectionsGiveTheirMemoryBack) {
   }
   EXPECT_GT(pages_of(area->fd()), before + 8000);
   for (SessionSlot* slot : area->open_slots()) area->close_slot(*slot);
-  EXPECT_LE(pages_of(area->fd()), before + 32 * 6) << "but for a few, kept for the next ones";
+  EXPECT_LE(pages_of(area->fd()), before + 32 * 6)
+      << "only a few slots may stay allocated for reuse";
   area = restart(std::move(area));
   EXPECT_LE(pages_of(area->fd()), before);
 }
 
-TEST(SessionArea, ClientsThatComeAndGoCostNoMemory) {
+TEST(SessionArea, ConnectionChurnLeaksNoMemory) {
   auto area = make_area();
   std::uint64_t after_first = 0;
   for (ConnectionId id = 1; id <= 2000; ++id) {
@@ -109,7 +110,7 @@ TEST(SessionArea, ClientsThatComeAndGoCostNoMemory) {
   EXPECT_LE(pages_of(area->fd()), after_first);
 }
 
-// --- poison ------------------------------------------------------------------------
+// --- Poison request detection ------------------------------------------------------
 
 class WirePoison : public testing::Test {
  protected:
@@ -127,7 +128,7 @@ class WirePoison : public testing::Test {
   std::unique_ptr<SessionArea> area_ = make_area();
 };
 
-TEST_F(WirePoison, DeathsInOneRequestAreCounted) {
+TEST_F(WirePoison, CountsCrashesInSameRequest) {
   publish_handled(7);
   for (unsigned deaths = 1; deaths <= 20; ++deaths) {
     area_->begin_request(slot(), 8);
@@ -139,7 +140,7 @@ TEST_F(WirePoison, DeathsInOneRequestAreCounted) {
   }
 }
 
-TEST_F(WirePoison, DeathsOutsideOfRequestsAreNot) {
+TEST_F(WirePoison, IgnoresCrashesOutsideRequests) {
   area_->begin_request(slot(), 1);
   area_->end_request();
   die();
@@ -147,10 +148,11 @@ TEST_F(WirePoison, DeathsOutsideOfRequestsAreNot) {
   area_->begin_request(slot(), 1);
   publish_handled(1);
   die();
-  EXPECT_FALSE(area_->crash().has_value()) << "its reply is in the output: it is not run again";
+  EXPECT_FALSE(area_->crash().has_value())
+      << "the reply was published, so the request is not executed again";
 }
 
-TEST_F(WirePoison, ADeathInRecoveryCountsNothing) {
+TEST_F(WirePoison, IgnoresCrashesDuringRecovery) {
   area_->begin_request(slot(), 1);
   for (int i = 0; i < 5; ++i) {
     die();
@@ -158,7 +160,7 @@ TEST_F(WirePoison, ADeathInRecoveryCountsNothing) {
   }
 }
 
-TEST_F(WirePoison, AnotherRequestBeginsAtOne) {
+TEST_F(WirePoison, DifferentRequestResetsCount) {
   area_->begin_request(slot(), 1);
   die();
   area_->begin_request(slot(), 2);
@@ -171,7 +173,7 @@ TEST_F(WirePoison, AnotherRequestBeginsAtOne) {
   EXPECT_EQ(area_->crash()->count, 1U);
 }
 
-TEST_F(WirePoison, AClosedConnectionsRequestIsForgotten) {
+TEST_F(WirePoison, ClosingConnectionClearsCrashRecord) {
   area_->begin_request(slot(), 1);
   die();
   area_->close_slot(slot());
@@ -180,7 +182,7 @@ TEST_F(WirePoison, AClosedConnectionsRequestIsForgotten) {
   EXPECT_FALSE(area_->crash().has_value());
 }
 
-TEST_F(WirePoison, OrdinalsMayPassTheirFortyBits) {
+TEST_F(WirePoison, HandlesOrdinalsBeyondFortyBits) {
   const std::uint64_t last = (std::uint64_t{3} << 40) - 1;
   publish_handled(last);
   area_->begin_request(slot(), last + 1);
@@ -189,14 +191,14 @@ TEST_F(WirePoison, OrdinalsMayPassTheirFortyBits) {
   EXPECT_EQ(area_->crash()->ordinal, last + 1);
 }
 
-// --- what is no area -----------------------------------------------------------------
+// --- Invalid areas -----------------------------------------------------------------
 
 std::string why_not(int fd) {
   const auto area = SessionArea::adopt(process::Descriptor(::dup(fd)));
   return area ? "" : area.error();
 }
 
-TEST(SessionAreaAdopt, RefusesWhatCouldShrinkUnderIt) {
+TEST(SessionAreaAdopt, RejectsUnsealedFile) {
   const process::Descriptor file(::open("/dev/zero", O_RDWR | O_CLOEXEC));
   EXPECT_THAT(why_not(file.get()), HasSubstr("not a sealed memfd"));
   const process::Descriptor open(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
@@ -204,13 +206,13 @@ TEST(SessionAreaAdopt, RefusesWhatCouldShrinkUnderIt) {
   EXPECT_THAT(why_not(-1), HasSubstr("not a sealed memfd"));
 }
 
-TEST(SessionAreaAdopt, RefusesAnotherMemfd) {
+TEST(SessionAreaAdopt, RejectsUnrelatedMemfd) {
   const process::Descriptor other(::memfd_create("test", MFD_CLOEXEC | MFD_ALLOW_SEALING));
   ASSERT_EQ(::fcntl(other.get(), F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW), 0);
   EXPECT_NE(why_not(other.get()), "");
 }
 
-TEST(SessionAreaAdopt, RefusesADamagedHeader) {
+TEST(SessionAreaAdopt, RejectsCorruptHeader) {
   const auto area = make_area();
   const RawArea raw(area->fd());
   const auto good = raw.header();

@@ -1,4 +1,4 @@
-// One stream of a slot: what is published, what is not, and where it lies.
+// Tests for SessionStream: publishing, rewriting and memory usage.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
@@ -33,7 +33,7 @@ class SessionStreamTest : public testing::Test {
   SessionSlot* slot_ = &test::open_slot(*area_, 1);
 };
 
-TEST_F(SessionStreamTest, WhatIsAppendedIsLostWithTheProcessUntilItIsPublished) {
+TEST_F(SessionStreamTest, RestartDiscardsUnpublishedBytes) {
   append_published("one");
   append("two");
   EXPECT_EQ(output().view(), "onetwo");
@@ -43,7 +43,7 @@ TEST_F(SessionStreamTest, WhatIsAppendedIsLostWithTheProcessUntilItIsPublished) 
   EXPECT_EQ(sendable(), "one");
 }
 
-TEST_F(SessionStreamTest, APartOfWhatWasAppendedCanBePublished) {
+TEST_F(SessionStreamTest, PublishesPrefixOfAppendedBytes) {
   append("one");
   const auto end = output().end();
   append("two");
@@ -53,7 +53,7 @@ TEST_F(SessionStreamTest, APartOfWhatWasAppendedCanBePublished) {
   EXPECT_EQ(sendable(), "onetwo");
 }
 
-TEST_F(SessionStreamTest, TruncateDropsTheUnpublishedEnd) {
+TEST_F(SessionStreamTest, TruncateDropsUnpublishedBytes) {
   append_published("one");
   append("two");
   output().truncate(output().published_end());
@@ -63,7 +63,7 @@ TEST_F(SessionStreamTest, TruncateDropsTheUnpublishedEnd) {
   EXPECT_EQ(sendable(), "onethree");
 }
 
-TEST_F(SessionStreamTest, RewriteChangesPublishedBytesAtOnce) {
+TEST_F(SessionStreamTest, RewritePublishesImmediately) {
   append_published("keep,drop,rest,");
   ASSERT_TRUE(output().rewrite(5, output().view(10, 15), 10));
   EXPECT_EQ(output().view(), "keep,rest,");
@@ -73,7 +73,7 @@ TEST_F(SessionStreamTest, RewriteChangesPublishedBytesAtOnce) {
   EXPECT_EQ(sendable(), "keep,rest,more");
 }
 
-TEST_F(SessionStreamTest, RewriteLeavesUnpublishedWhatIsBehindThePublishedEnd) {
+TEST_F(SessionStreamTest, RewriteKeepsTailUnpublished) {
   append_published("keep,drop,");
   append("later");
   ASSERT_TRUE(output().rewrite(5, output().view(10, 15), 5));
@@ -83,7 +83,7 @@ TEST_F(SessionStreamTest, RewriteLeavesUnpublishedWhatIsBehindThePublishedEnd) {
   EXPECT_EQ(output().view(), "keep,");
 }
 
-TEST_F(SessionStreamTest, AnUnpublishedEndIsRewrittenWithoutTouchingWhatIsPublished) {
+TEST_F(SessionStreamTest, RewritingUnpublishedTailPreservesPublishedBytes) {
   append_published("keep,");
   append("drop,later");
   ASSERT_TRUE(output().rewrite(5, output().view(10, 15), 5));
@@ -94,7 +94,7 @@ TEST_F(SessionStreamTest, AnUnpublishedEndIsRewrittenWithoutTouchingWhatIsPublis
   EXPECT_EQ(sendable(), "keep,a longer");
 }
 
-TEST_F(SessionStreamTest, RefusesMoreThanTheLimitAndChangesNothing) {
+TEST_F(SessionStreamTest, ExceedingLimitFailsWithoutSideEffects) {
   append_published(pattern(1, kSmall.output_limit - 1));
   EXPECT_TRUE(output().append("x"));
   EXPECT_FALSE(output().append("x"));
@@ -104,7 +104,7 @@ TEST_F(SessionStreamTest, RefusesMoreThanTheLimitAndChangesNothing) {
   EXPECT_EQ(sendable(), pattern(1, kSmall.output_limit - 1));
 }
 
-TEST_F(SessionStreamTest, AFullStreamCanBeRewrittenWhereverItLies) {
+TEST_F(SessionStreamTest, RewritesFullStreamAtAnyOffset) {
   const std::string content = pattern(1, kSmall.output_limit);
   append_published(content);
   std::string expected = content;
@@ -118,8 +118,8 @@ TEST_F(SessionStreamTest, AFullStreamCanBeRewrittenWhereverItLies) {
   }
 }
 
-// fallocate() fails where the descriptor is not that of a memfd.
-TEST_F(SessionStreamTest, WithoutMemoryAppendAndRewriteSaySoAndChangeNothing) {
+// Replacing the memfd with /dev/null makes fallocate() fail, which simulates running out of memory.
+TEST_F(SessionStreamTest, OutOfMemoryFailsWithoutSideEffects) {
   append_published("one");
   const process::Descriptor kept(::dup(area_->fd()));
   const process::Descriptor other(::open("/dev/null", O_RDWR | O_CLOEXEC));
@@ -131,13 +131,13 @@ TEST_F(SessionStreamTest, WithoutMemoryAppendAndRewriteSaySoAndChangeNothing) {
   ASSERT_FALSE(slot.has_value());
   EXPECT_EQ(slot.error(), ENOMEM);
   EXPECT_EQ(output().view(), "one");
-  EXPECT_TRUE(output().append("two")) << "there is room in the page it has";
+  EXPECT_TRUE(output().append("two")) << "the bytes should fit in the allocated page";
   ASSERT_GE(::dup2(kept.get(), area_->fd()), 0);
   EXPECT_TRUE(output().append(large));
   EXPECT_EQ(output().view(), "onetwo" + large);
 }
 
-TEST_F(SessionStreamTest, ASlowReaderCostsMemoryForWhatIsUnsentOnly) {
+TEST_F(SessionStreamTest, SlowReaderUsesMemoryOnlyForUnsentBytes) {
   const std::uint64_t before = pages_of(area_->fd());
   Pair pair = make_pair();
   std::string received;
@@ -161,7 +161,7 @@ TEST_F(SessionStreamTest, ASlowReaderCostsMemoryForWhatIsUnsentOnly) {
   EXPECT_EQ(received, appended);
 }
 
-TEST_F(SessionStreamTest, ABurstGivesItsMemoryBackWhenItIsOut) {
+TEST_F(SessionStreamTest, FreesMemoryAfterBurstIsSent) {
   const std::uint64_t before = pages_of(area_->fd());
   append_published(pattern(1, 900'000));
   EXPECT_GT(pages_of(area_->fd()), before + 200);
@@ -173,7 +173,7 @@ TEST_F(SessionStreamTest, ABurstGivesItsMemoryBackWhenItIsOut) {
   EXPECT_EQ(sendable(), "still good");
 }
 
-TEST_F(SessionStreamTest, ABurstOfThePredecessorGivesItsMemoryBackToo) {
+TEST_F(SessionStreamTest, FreesMemoryOfBurstFromBeforeRestart) {
   const std::uint64_t before = pages_of(area_->fd());
   append_published(pattern(1, 900'000));
   restart();
@@ -182,19 +182,19 @@ TEST_F(SessionStreamTest, ABurstOfThePredecessorGivesItsMemoryBackToo) {
   EXPECT_LE(pages_of(area_->fd()), before + 16);
 }
 
-TEST_F(SessionStreamTest, WhatIsAllSentIsForgottenByTheNextAppend) {
+TEST_F(SessionStreamTest, AppendDiscardsFullySentContent) {
   append_published("one");
   slot_->discard_sendable();
-  EXPECT_EQ(output().view(), "one") << "who keeps books of it may want to look";
+  EXPECT_EQ(output().view(), "one") << "sent bytes should stay readable for accounting";
   append("two");
   EXPECT_EQ(output().view(), "two");
   EXPECT_EQ(output().begin(), 3U);
   restart();
-  EXPECT_EQ(output().view(), "") << "not published, and written over what was sent";
+  EXPECT_EQ(output().view(), "") << "the unpublished bytes overwrote the sent ones";
   EXPECT_EQ(output().end(), 3U);
 }
 
-TEST_F(SessionStreamTest, AClearedLogIsEmptyAndGivesItsMemoryBack) {
+TEST_F(SessionStreamTest, ClearingLogFreesMemory) {
   const std::uint64_t before = pages_of(area_->fd());
   ASSERT_TRUE(slot_->log().append(pattern(1, 200'000)));
   auto progress = slot_->progress();

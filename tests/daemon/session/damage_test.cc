@@ -1,4 +1,5 @@
-// What a dying process scribbled over: adoption believes nothing that could lead an access astray.
+// Tests adoption of an area that a crashing process has corrupted. Every field that could cause an
+// out-of-bounds access must be validated.
 #include <gtest/gtest.h>
 
 #include <cstring>
@@ -13,7 +14,7 @@ namespace {
 
 using session_layout::Control;
 
-/// Three connections with bytes in all of their streams.
+/// Sets up three connections with data in all their streams.
 class WireDamage : public testing::Test {
  protected:
   void SetUp() override {
@@ -39,7 +40,7 @@ class WireDamage : public testing::Test {
     }
     area_->begin_request(*find_slot(*area_, 2), 4);
   }
-  /// Adopts, and does with each slot what a daemon does.
+  /// Adopts the area and uses each slot as the daemon would.
   std::unique_ptr<SessionArea> adopt_and_use() {
     auto area = test::adopt(area_->fd());
     for (SessionSlot* slot : area->open_slots()) {
@@ -76,13 +77,13 @@ class WireDamage : public testing::Test {
   std::uint64_t sum_ = 0;
 };
 
-TEST_F(WireDamage, WithoutDamageAllSlotsAreTakenUp) {
+TEST_F(WireDamage, AdoptsAllSlotsOfIntactArea) {
   const auto area = adopt_and_use();
   EXPECT_TRUE(area->damage().empty());
   EXPECT_EQ(area->open_count(), 2U);
 }
 
-TEST_F(WireDamage, ADamagedSlotIsNamedAndFreedAndTheOthersAreKept) {
+TEST_F(WireDamage, ReportsAndFreesOnlyCorruptSlot) {
   const std::uint32_t index = find_slot(*area_, 2)->index();
   raw_.control(index).in_end = 1;
   const auto area = test::adopt(area_->fd());
@@ -93,11 +94,11 @@ TEST_F(WireDamage, ADamagedSlotIsNamedAndFreedAndTheOthersAreKept) {
   EXPECT_EQ(find_slot(*area, 2), nullptr);
   EXPECT_NE(find_slot(*area, 1), nullptr);
   EXPECT_NE(find_slot(*area, 3), nullptr);
-  EXPECT_FALSE(area->crash().has_value()) << "it was that slot's";
-  EXPECT_TRUE(damage().empty()) << "said once";
+  EXPECT_FALSE(area->crash().has_value()) << "the crash record belonged to the freed slot";
+  EXPECT_TRUE(damage().empty()) << "the corruption should be reported only once";
 }
 
-TEST_F(WireDamage, EveryWordIsLookedAt) {
+TEST_F(WireDamage, ValidatesEveryField) {
   const std::uint32_t index = find_slot(*area_, 1)->index();
   const std::uint32_t second = find_slot(*area_, 2)->index();
   Control& control = raw_.control(index);
@@ -131,16 +132,16 @@ TEST_F(WireDamage, EveryWordIsLookedAt) {
   for (std::size_t i = 0; i < damages.size(); ++i) {
     damages[i].second();
     const auto found = damage();
-    ASSERT_EQ(found.size(), 1U) << "damage " << i;
+    ASSERT_EQ(found.size(), 1U) << "corruption " << i;
     EXPECT_NE(found[0].find(std::string(": ") + damages[i].first), std::string::npos)
-        << "damage " << i << ": " << found[0];
+        << "corruption " << i << ": " << found[0];
     control = good;
     raw_.control(second).connection = 2;
     raw_.state(index) = raw_.state(second) = static_cast<std::uint32_t>(SessionKind::kSocket);
   }
 }
 
-TEST_F(WireDamage, WhateverIsScribbledOverAdoptionAndUseSurvive) {
+TEST_F(WireDamage, SurvivesRandomCorruption) {
   const std::uint64_t head = raw_.geometry().block(kSmall.slots);
   const std::string good(raw_.at(0), head);
   std::mt19937_64 random(20261122);
@@ -150,7 +151,8 @@ TEST_F(WireDamage, WhateverIsScribbledOverAdoptionAndUseSurvive) {
   for (int i = 0; i < 1000; ++i) {
     std::memcpy(raw_.at(0), good.data(), head);
     for (auto left = 1 + random() % 4; left > 0; --left) {
-      // The header's checked words are another test's; here all others, the first slots' above all.
+      // The checksummed header fields are tested elsewhere. Corrupt any other field, mostly in the
+      // first few slots.
       const std::uint64_t where =
           random() % 4 == 0 ? offsetof(session_layout::Header, tag) +
                                   random() % (session_layout::kStatesOffset + 32 -

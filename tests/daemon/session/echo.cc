@@ -19,13 +19,13 @@ struct Head {
   std::uint64_t number;
 };
 
-/// A transaction log is cleared after such a request.
+/// Returns true if the transaction log is cleared after this request.
 constexpr bool clears_log(std::uint64_t request) { return request % 64 == 0; }
 constexpr bool is_logged(std::uint64_t request) { return request % 3 == 0; }
-/// Entries that must not be dropped when the log is shortened.
+/// Returns true if this request's entry must be kept when the log is shortened.
 constexpr bool stays_logged(std::uint64_t request) { return request % 2 == 1; }
 
-/// The position behind the last frame that ends at or before `position`.
+/// Returns the last frame boundary at or before `position`.
 std::uint64_t frame_at(const SessionStream& stream, std::uint64_t position) {
   std::uint64_t at = stream.begin();
   while (at < position) {
@@ -106,18 +106,20 @@ bool Echo::take_up() {
     const SessionStream& output = slot->output();
     for (auto at = output.begin(); at < output.end();) {
       const auto frame = first_frame(output.view(at, output.end()));
-      if (!frame) return wrong(client, "no frame in the output");
-      if (!is_true(*frame, client.id)) return wrong(client, "a wrong frame in the output");
+      if (!frame) return wrong(client, "incomplete frame in the output");
+      if (!is_true(*frame, client.id)) return wrong(client, "corrupt frame in the output");
       at += frame->size;
     }
-    if (slot->sent() < output.begin()) return wrong(client, "sent before it was there");
+    if (slot->sent() < output.begin())
+      return wrong(client, "the send position precedes the start of the output");
     if (!check_log(client)) return false;
     clients_.push_back(client);
   }
   return clients_.size() == sockets_.size() || wrong({}, "too few connections");
 }
 
-// The log holds what was logged since it was cleared, up to the last request that is published.
+// The log must contain the entries from the last time it was cleared up to the last published
+// request.
 bool Echo::check_log(Client& client) {
   std::uint64_t next = client.handled / 64 * 64 + 1;
   const SessionStream& log = client.slot->log();
@@ -129,11 +131,11 @@ bool Echo::check_log(Client& client) {
     }
     const auto frame = first_frame(log.view(at, log.end()));
     if (!frame || frame->kind != FrameKind::kLog || !is_true(*frame, client.id)) {
-      return wrong(client, "a wrong frame in the log");
+      return wrong(client, "corrupt frame in the log");
     }
     while (next < frame->number && !(is_logged(next) && stays_logged(next))) ++next;
     if (next != frame->number || next > client.handled) {
-      return wrong(client, fmt::format("log entry {} where {} was expected, {} are handled",
+      return wrong(client, fmt::format("found log entry {}, expected {} ({} handled)",
                                        frame->number, next, client.handled));
     }
     at += frame->size;
@@ -144,7 +146,7 @@ bool Echo::serve(Client& client) {
   SessionSlot& slot = *client.slot;
   const auto sent = slot.send(client.fd);
   if (sent.value_or(0) > 0) moved_ = true;
-  if (!sent && sent.error() != EAGAIN) return wrong(client, "send");
+  if (!sent && sent.error() != EAGAIN) return wrong(client, "send failed");
   if (chance(8)) slot.output().forget_dead();
   if (may_drop_events(client.id) && chance(20)) drop_events(client);
   if (chance(30)) shorten_log(client);
@@ -168,7 +170,7 @@ bool Echo::handle(Client& client, const Frame& request) {
   const std::uint64_t number = client.handled + 1;
   if (request.kind != FrameKind::kRequest || request.number != number ||
       !is_true(request, client.id)) {
-    return wrong(client, fmt::format("request {} came for {}", request.number, number));
+    return wrong(client, fmt::format("received request {}, expected {}", request.number, number));
   }
   area_->begin_request(*client.slot, number);
   SessionStream& output = client.slot->output();
@@ -179,7 +181,7 @@ bool Echo::handle(Client& client, const Frame& request) {
   if (is_logged(number)) {
     room = room && client.slot->log().append(make_frame(FrameKind::kLog, client.id, number));
   }
-  if (!room) return wrong(client, "no room");
+  if (!room) return wrong(client, "the stream is full");
   area_->end_request();
   if (clears_log(number)) client.log_begin = client.slot->log().end();
   client.handled = number;
@@ -211,7 +213,7 @@ void Echo::drop_events(Client& client) {
   SessionStream& output = client.slot->output();
   std::uint64_t from = frame_at(output, client.slot->sent());
   if (from < client.slot->sent()) {
-    from += first_frame(output.view(from, output.end()))->size;  // half of it is gone
+    from += first_frame(output.view(from, output.end()))->size;  // skip the partly sent frame
   }
   std::string kept;
   std::uint64_t published = from;
@@ -221,7 +223,7 @@ void Echo::drop_events(Client& client) {
     at += frame.size;
     if (at == output.published_end()) published = from + kept.size();
   }
-  if (from < output.end() && !output.rewrite(from, kept, published)) wrong_ = "no room";
+  if (from < output.end() && !output.rewrite(from, kept, published)) wrong_ = "the stream is full";
 }
 
 void Echo::shorten_log(Client& client) {
@@ -236,7 +238,7 @@ void Echo::shorten_log(Client& client) {
     at += frame.size;
     if (at == log.published_end()) published = from + kept.size();
   }
-  if (!log.rewrite(from, kept, published)) wrong_ = "no room";
+  if (!log.rewrite(from, kept, published)) wrong_ = "the stream is full";
 }
 
 }  // namespace vxs::daemon::test

@@ -1,5 +1,6 @@
-// Both ends of the kill test speak frames whose every byte follows from connection and number, so
-// that a byte lost, doubled or out of order is seen at once. And the end that is killed.
+// The frame format of the kill test, and the server that the test kills. The contents of a frame
+// are determined by its kind, connection and number, so any lost, duplicated or reordered byte is
+// detected immediately.
 #pragma once
 
 #include <cstdint>
@@ -19,27 +20,30 @@ struct Frame {
   FrameKind kind;
   std::uint64_t number;
   std::string_view payload;
-  std::size_t size;  ///< with its header
+  std::size_t size;  ///< including the header
 };
-/// The frame number `number` of its kind and connection.
+/// Returns the encoded frame with the given kind, connection and number.
 std::string make_frame(FrameKind kind, std::uint64_t connection, std::uint64_t number);
-/// The first frame of `bytes`; nothing if it is not all there.
+/// Parses the first frame in `bytes`, or returns nullopt if it is incomplete. The payload points
+/// into `bytes`.
 std::optional<Frame> first_frame(std::string_view bytes);
-/// True if it is what make_frame() made.
+/// Returns true if `frame` matches the output of make_frame().
 bool is_true(const Frame& frame, std::uint64_t connection);
 
-/// An event follows the reply to such a request, at once.
+/// Returns true if the reply to this request is immediately followed by an event.
 constexpr bool has_event(std::uint64_t request) { return request % 5 == 0; }
-/// Connections whose events may be dropped before they are sent.
+/// Returns true if the server may drop this connection's unsent events.
 constexpr bool may_drop_events(std::uint64_t connection) { return connection % 2 == 1; }
 
-/// Serves the connections of an area: answers request n with reply n, logs some, and holds back,
-/// takes back, rewrites and drops what a daemon may. Its own state is what it finds in the area.
+/// Serves the connections in a session area. It responds to request n with reply n and logs some
+/// requests. At random, it also delays publishing, rolls back, rewrites the log and drops events,
+/// as the daemon may. All of its state is restored from the area.
 class Echo {
  public:
-  /// `sockets` by descriptor number of the slots.
+  /// `sockets` is indexed by the descriptor numbers of the slots.
   Echo(int area, std::vector<int> sockets, std::uint64_t seed);
-  /// Until it is killed. Returns what is wrong with what was found or received.
+  /// Serves until the process is killed. Returns an error message if the area or the received data
+  /// is inconsistent.
   std::string run();
 
  private:
@@ -47,7 +51,7 @@ class Echo {
     SessionSlot* slot = nullptr;
     std::uint64_t id = 0;
     int fd = -1;
-    std::uint64_t position = 0;  ///< of the first byte not handled
+    std::uint64_t position = 0;  ///< offset of the first unhandled input byte
     std::uint64_t handled = 0;
     std::uint64_t log_begin = 0;
   };

@@ -1,5 +1,5 @@
-// A server of a session area's connections is killed at random instants, a successor goes on, and
-// the peers notice nothing. VXS_WIRE_KILLS says how often.
+// Kills a server that uses a session area at random times, and checks that its successor continues
+// without any effect on the peers. VXS_WIRE_KILLS sets the number of kills.
 #include <gtest/gtest.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -28,7 +28,7 @@ class WireKill : public testing::Test {
     area_.reset(::dup(area->fd()));
     for (std::uint64_t id = 0; id < kConnections; ++id) {
       Pair pair = make_pair();
-      if (id >= 2) {  // little fits at once: replies leave in parts
+      if (id >= 2) {  // a small send buffer forces partial sends
         const int size = 6000;
         ASSERT_EQ(::setsockopt(pair.ours.get(), SOL_SOCKET, SO_SNDBUF, &size, sizeof size), 0);
       }
@@ -46,8 +46,9 @@ class WireKill : public testing::Test {
     std::fprintf(stderr, "echo: %s\n", wrong.c_str());
     ::_exit(3);
   }
-  /// Lets a server live for `life`, counted from when it has adopted the area or, if `early`, from
-  /// its birth. If not `ask`, only until all is answered. False: something was wrong.
+  /// Runs a server and kills it after `lifetime`, measured from the fork if `from_fork` is set and
+  /// from the adoption of the area otherwise. If `send_requests` is false, stops as soon as all
+  /// outstanding replies have arrived. Returns false on any error.
   bool live(std::uint64_t seed, Clock::duration life, bool early, bool ask) {
     const RawArea raw(area_.get());
     const std::uint64_t before = raw.header().restarts;
@@ -66,7 +67,7 @@ class WireKill : public testing::Test {
     int status = 0;
     ::waitpid(child, &status, 0);
     for (const Peer& peer : peers_) EXPECT_EQ(peer.problem(), "");
-    EXPECT_TRUE(WIFSIGNALED(status)) << "the server found something wrong";
+    EXPECT_TRUE(WIFSIGNALED(status)) << "the server detected an inconsistency";
     return good && WIFSIGNALED(status);
   }
   bool waits() const {
@@ -75,7 +76,7 @@ class WireKill : public testing::Test {
     }
     return false;
   }
-  /// Counts kills between a system call and its note.
+  /// Counts the kills that happened after a system call but before its result was recorded.
   void look() {
     const RawArea raw(area_.get());
     for (std::uint32_t index = 0; index < kConnections; ++index) {
@@ -100,7 +101,7 @@ class WireKill : public testing::Test {
   int sent_unnoted_ = 0;
 };
 
-TEST_F(WireKill, NoByteIsLostDoubledOrReorderedAtAnyKill) {
+TEST_F(WireKill, NoBytesLostDuplicatedOrReordered) {
   const char* wanted = std::getenv("VXS_WIRE_KILLS");
   const int kills = wanted != nullptr ? std::atoi(wanted) : 200;
   for (int i = 0; i < kills; ++i) {
@@ -108,7 +109,7 @@ TEST_F(WireKill, NoByteIsLostDoubledOrReorderedAtAnyKill) {
     ASSERT_TRUE(live(random_(), life, i % 8 == 0, true)) << "at kill " << i;
     look();
   }
-  // The last one answers all that is left.
+  // The last server replies to all outstanding requests.
   ASSERT_TRUE(live(random_(), std::chrono::seconds(60), false, false));
   EXPECT_FALSE(waits());
   std::uint64_t answered = 0;

@@ -1,5 +1,5 @@
-// Random use of a slot beside a model of what a successor must find, with a successor every few
-// steps.
+// Applies random operations to a slot, with a restart every few steps, and compares the slot with a
+// reference model.
 #include <gtest/gtest.h>
 
 #include <random>
@@ -9,7 +9,8 @@
 namespace vxs::daemon::test {
 namespace {
 
-/// A stream: its bytes from `begin` on, of which those before `published` are published.
+/// Model of a stream. `bytes` starts at position `begin`, and is published up to position
+/// `published`.
 struct Stream {
   std::uint64_t begin = 0;
   std::string bytes;
@@ -70,7 +71,7 @@ class Walk {
   std::size_t size() { return random_() % 8 == 0 ? random_() % 60'000 : random_() % 300; }
   void check(const SessionStream& stream, const Stream& model, std::uint64_t used) {
     ASSERT_EQ(stream.end(), model.end());
-    // What was used may be forgotten or not.
+    // The stream may or may not have discarded the consumed bytes.
     ASSERT_LE(stream.begin(), std::max(used, model.begin));
     const auto from = std::max(stream.begin(), model.begin);
     ASSERT_EQ(stream.view(from, stream.end()),
@@ -95,7 +96,7 @@ class Walk {
     if (random_() % 2 == 0) content = model.bytes.substr(rest - model.begin);
     const auto end =
         from > model.published ? model.published : between(from, from + content.size());
-    // Sometimes with the stream's own bytes.
+    // Sometimes pass content that aliases the stream's own memory.
     const bool own = content == stream.view(rest, stream.end());
     ASSERT_TRUE(stream.rewrite(from, own ? stream.view(rest, stream.end()) : content, end));
     model.bytes.replace(from - model.begin, std::string::npos, content);
@@ -167,7 +168,7 @@ class Walk {
   std::uint64_t handled_ = 0;
 };
 
-TEST(WireModel, ASuccessorFindsWhatWasPublishedAndNothingElse) {
+TEST(WireModel, SuccessorSeesExactlyThePublishedState) {
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {
     Walk walk(seed);
     for (int i = 0; i < 500; ++i) {

@@ -8,7 +8,7 @@
 namespace vxs::daemon::test {
 namespace {
 
-/// Requests on their way.
+/// The maximum number of outstanding requests.
 constexpr std::uint64_t kWindow = 400;
 
 }  // namespace
@@ -44,7 +44,7 @@ bool Peer::read(std::mt19937_64& random) {
     const auto frame = first_frame(std::string_view(incoming_).substr(taken));
     if (!frame) break;
     if (!take(*frame)) {
-      problem_ = fmt::format("connection {}: frame {} of kind {:x} after reply {}", id_,
+      problem_ = fmt::format("connection {}: unexpected frame {} of kind {:x} after reply {}", id_,
                              frame->number, static_cast<unsigned>(frame->kind), answered_);
     }
     taken += frame->size;
@@ -61,7 +61,7 @@ bool Peer::take(const Frame& frame) {
     return true;
   }
   if (frame.kind != FrameKind::kReply || frame.number != answered_ + 1) return false;
-  if (event_due_ != 0 && !may_drop_events(id_)) return false;  // it was lost
+  if (event_due_ != 0 && !may_drop_events(id_)) return false;  // an event was lost
   answered_ = frame.number;
   event_due_ = has_event(answered_) ? answered_ : 0;
   return true;

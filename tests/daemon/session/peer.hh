@@ -1,4 +1,5 @@
-// The end of a connection that lives on, and sees to it that no byte is lost, doubled or reordered.
+// The client end of a connection in the kill test. It outlives the servers and verifies that no
+// byte is lost, duplicated or reordered.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +15,8 @@ class Peer {
  public:
   Peer(process::Descriptor fd, std::uint64_t connection) : fd_(std::move(fd)), id_(connection) {}
 
-  /// Writes and reads some. False: something was wrong; see problem().
+  /// Writes and reads a random amount of data, generating new requests only if `send_requests` is
+  /// set. Returns false on an error; see error().
   bool pump(std::mt19937_64& random, bool ask);
   [[nodiscard]] bool waits() const { return answered_ < asked_ || !outgoing_.empty(); }
   [[nodiscard]] std::uint64_t answered() const { return answered_; }
@@ -31,8 +33,8 @@ class Peer {
   std::string incoming_;
   std::uint64_t asked_ = 0;
   std::uint64_t answered_ = 0;
-  std::uint64_t event_due_ = 0;  ///< of the request answered last
-  unsigned asleep_ = 0;          ///< so long nothing is read
+  std::uint64_t event_due_ = 0;  ///< number of the expected event, or 0
+  unsigned asleep_ = 0;          ///< number of pump() calls that will skip reading
   std::string problem_;
 };
 

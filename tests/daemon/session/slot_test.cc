@@ -1,5 +1,5 @@
-// A connection's slot: bytes in, bytes out, and what a successor makes of a process that was killed
-// between the system call and its note of it.
+// Tests for SessionSlot: receiving, sending, and recovery after a crash between a system call and
+// the store that records its result.
 #include <gtest/gtest.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -38,7 +38,7 @@ class SessionSlotTest : public testing::Test {
   Pair pair_ = make_pair();
 };
 
-TEST_F(SessionSlotTest, WhoItIsOutlivesTheProcess) {
+TEST_F(SessionSlotTest, IdentitySurvivesRestart) {
   slot_->set_next_tx(77);
   slot_->set_features(14);
   slot_->set_command("a-command-of-twenty-one");
@@ -52,7 +52,7 @@ TEST_F(SessionSlotTest, WhoItIsOutlivesTheProcess) {
   EXPECT_EQ(slot_->peer().command, "a-command-of-tw");
 }
 
-TEST_F(SessionSlotTest, WhatWasReceivedStaysUntilItIsPublishedAsHandled) {
+TEST_F(SessionSlotTest, KeepsInputUntilPublishedAsHandled) {
   write_all(pair_.peer.get(), "one,two,");
   EXPECT_EQ(slot_->receive(pair_.ours.get()), 8U);
   restart();
@@ -63,13 +63,13 @@ TEST_F(SessionSlotTest, WhatWasReceivedStaysUntilItIsPublishedAsHandled) {
   EXPECT_EQ(slot_->progress().handled, 1U);
 }
 
-TEST_F(SessionSlotTest, NothingToReceiveIsEagain) {
+TEST_F(SessionSlotTest, ReceiveWithoutDataReturnsEagain) {
   EXPECT_EQ(slot_->receive(pair_.ours.get()).error(), EAGAIN);
   restart();
   EXPECT_EQ(unhandled(), "");
 }
 
-TEST_F(SessionSlotTest, TheEndOfThePeerIsZeroBytesAndStaysSo) {
+TEST_F(SessionSlotTest, ReceiveKeepsReturningZeroAtEof) {
   write_all(pair_.peer.get(), "last");
   pair_.peer.reset();
   EXPECT_EQ(slot_->receive(pair_.ours.get()), 4U);
@@ -79,7 +79,7 @@ TEST_F(SessionSlotTest, TheEndOfThePeerIsZeroBytesAndStaysSo) {
   EXPECT_EQ(slot_->receive(pair_.ours.get()), 0U);
 }
 
-TEST_F(SessionSlotTest, A12_WhatAPeerSentBeforeItClosedWithRepliesUnreadComesFirst) {
+TEST_F(SessionSlotTest, A12_DeliversPendingInputBeforeConnectionReset) {
   write_all(pair_.ours.get(), "a reply nobody reads");
   write_all(pair_.peer.get(), "request");
   pair_.peer.reset();
@@ -89,33 +89,33 @@ TEST_F(SessionSlotTest, A12_WhatAPeerSentBeforeItClosedWithRepliesUnreadComesFir
   EXPECT_EQ(slot_->receive(pair_.ours.get()), 0U);
 }
 
-TEST_F(SessionSlotTest, ADescriptorThatIsNoSocketIsAnError) {
+TEST_F(SessionSlotTest, RejectsNonSocketDescriptor) {
   EXPECT_EQ(slot_->receive(area_->fd()).error(), ENOTSOCK);
   send_published("x");
   EXPECT_EQ(slot_->send(area_->fd()).error(), ENOTSOCK);
 }
 
-TEST_F(SessionSlotTest, KilledBetweenReceivingAndNotingItTheBytesAreCounted) {
+TEST_F(SessionSlotTest, RecoversUnrecordedReceive) {
   const RawArea raw(area_->fd());
   write_all(pair_.peer.get(), "first,");
   ASSERT_EQ(slot_->receive(pair_.ours.get()), 6U);
   write_all(pair_.peer.get(), "second,");
   ASSERT_EQ(slot_->receive(pair_.ours.get()), 7U);
-  raw.control(slot_->index()).in_end -= 7;  // the last store never happened
+  raw.control(slot_->index()).in_end -= 7;  // simulate a crash before the last store
   restart();
   EXPECT_EQ(unhandled(), "first,second,");
   restart();
-  EXPECT_EQ(unhandled(), "first,second,") << "counted once";
+  EXPECT_EQ(unhandled(), "first,second,") << "the bytes must be counted only once";
   EXPECT_EQ(slot_->receive(pair_.ours.get()).error(), EAGAIN);
   restart();
   EXPECT_EQ(unhandled(), "first,second,");
 }
 
-TEST_F(SessionSlotTest, ASocketCountsBeyondTwoGigabytes) {
+TEST_F(SessionSlotTest, CountsInputBeyondTwoGigabytes) {
   const RawArea raw(area_->fd());
   write_all(pair_.peer.get(), "first,");
   ASSERT_EQ(slot_->receive(pair_.ours.get()), 6U);
-  // As after a gigabyte: the next receive begins a new count.
+  // Simulate a gigabyte of input, so that the next receive resets the peek offset.
   const int left = 0x40000000 + 3;
   ASSERT_EQ(::setsockopt(pair_.ours.get(), SOL_SOCKET, SO_PEEK_OFF, &left, sizeof left), 0);
   auto& control = raw.control(slot_->index());
@@ -127,7 +127,7 @@ TEST_F(SessionSlotTest, ASocketCountsBeyondTwoGigabytes) {
   EXPECT_NE(control.in_counter, old);
   restart();
   EXPECT_EQ(unhandled(), "first,second,");
-  control.in_counter = old;  // killed between the socket's new count and its note
+  control.in_counter = old;  // simulate a crash before the reset was recorded
   restart();
   EXPECT_EQ(unhandled(), "first,second,");
   EXPECT_NE(control.in_counter, old);
@@ -138,7 +138,7 @@ TEST_F(SessionSlotTest, ASocketCountsBeyondTwoGigabytes) {
   EXPECT_EQ(unhandled(), "first,second,third,");
 }
 
-TEST_F(SessionSlotTest, ASocketWhoseCountCannotBeTrueIsRefused) {
+TEST_F(SessionSlotTest, RejectsInconsistentPeekOffset) {
   write_all(pair_.peer.get(), "first,");
   ASSERT_EQ(slot_->receive(pair_.ours.get()), 6U);
   area_ = test::restart(std::move(area_));
@@ -153,7 +153,7 @@ TEST_F(SessionSlotTest, ASocketWhoseCountCannotBeTrueIsRefused) {
   EXPECT_EQ(slot_->attach(pair_.ours.get()).error(), EBADMSG);
 }
 
-TEST_F(SessionSlotTest, KilledBetweenSendingAndNotingItTheBytesAreCounted) {
+TEST_F(SessionSlotTest, RecoversUnrecordedSend) {
   const RawArea raw(area_->fd());
   send_published("first,");
   ASSERT_EQ(slot_->send(pair_.ours.get()), 6U);
@@ -164,11 +164,11 @@ TEST_F(SessionSlotTest, KilledBetweenSendingAndNotingItTheBytesAreCounted) {
   EXPECT_EQ(slot_->sendable(), "");
   EXPECT_EQ(slot_->sent(), 13U);
   restart();
-  EXPECT_EQ(slot_->sent(), 13U) << "counted once";
+  EXPECT_EQ(slot_->sent(), 13U) << "the bytes must be counted only once";
   EXPECT_EQ(read_all(pair_.peer.get()), "first,second,");
 }
 
-TEST_F(SessionSlotTest, WhatDoesNotFitThePeersSocketIsSentLater) {
+TEST_F(SessionSlotTest, ResumesPartialSend) {
   const std::string bytes = pattern(1, 900'000);
   send_published(bytes);
   std::string received;
@@ -182,7 +182,7 @@ TEST_F(SessionSlotTest, WhatDoesNotFitThePeersSocketIsSentLater) {
   EXPECT_EQ(slot_->send(pair_.ours.get()), 0U);
 }
 
-TEST_F(SessionSlotTest, SendingToAPeerThatIsGoneIsEpipeAndNoSignal) {
+TEST_F(SessionSlotTest, SendToClosedPeerReturnsEpipeWithoutSignal) {
   pair_.peer.reset();
   send_published("x");
   EXPECT_EQ(slot_->send(pair_.ours.get()).error(), EPIPE);
@@ -190,8 +190,8 @@ TEST_F(SessionSlotTest, SendingToAPeerThatIsGoneIsEpipeAndNoSignal) {
   EXPECT_EQ(slot_->sendable(), "");
 }
 
-// Frames of up to 4112 bytes, the last one half received each time.
-TEST_F(SessionSlotTest, AnyStreamOfFramesPassesThroughTheBuffer) {
+// Uses frames of up to 4112 bytes. Each burst ends with a partial frame.
+TEST_F(SessionSlotTest, BuffersArbitraryFrameSequences) {
   std::string sent;
   std::string handled;
   std::uint64_t ordinal = 0;
@@ -205,7 +205,7 @@ TEST_F(SessionSlotTest, AnyStreamOfFramesPassesThroughTheBuffer) {
         ASSERT_EQ(count.error(), EAGAIN);
         break;
       }
-      // "Frames" of a length that their position decides.
+      // Consume pseudo-frames whose length is derived from their position.
       for (;;) {
         const auto from = slot_->progress().in_begin;
         const std::size_t frame = 16 + from * 31 % 4097;
@@ -220,7 +220,7 @@ TEST_F(SessionSlotTest, AnyStreamOfFramesPassesThroughTheBuffer) {
   EXPECT_EQ(sent.substr(handled.size()), unhandled());
 }
 
-TEST_F(SessionSlotTest, WithoutRoomForInputReceiveSaysEnobufsAndLosesNothing) {
+TEST_F(SessionSlotTest, FullInputBufferReturnsEnobufsWithoutLoss) {
   const std::string bytes = pattern(1, 30'000);
   write_all(pair_.peer.get(), bytes);
   int error = 0;
@@ -238,7 +238,7 @@ TEST_F(SessionSlotTest, WithoutRoomForInputReceiveSaysEnobufsAndLosesNothing) {
   EXPECT_EQ(handled, bytes);
 }
 
-TEST_F(SessionSlotTest, AnIdleConnectionCostsFourPages) {
+TEST_F(SessionSlotTest, IdleConnectionUsesFourPages) {
   const std::uint64_t before = pages_of(area_->fd());
   SessionSlot& slot = test::open_slot(*area_, 2);
   for (int i = 0; i < 1000; ++i) {
@@ -262,14 +262,14 @@ TEST_F(SessionSlotTest, AnIdleConnectionCostsFourPages) {
   EXPECT_EQ(slot.input(slot.progress().in_begin), "as before");
 }
 
-TEST_F(SessionSlotTest, ARingsIndicesFollowFromTheBytesMoved) {
+TEST_F(SessionSlotTest, DerivesRingIndicesFromByteCounts) {
   SessionSlot& ring = test::open_slot(*area_, 2, SessionKind::kRing);
   ring.set_ring_indices(0xFFFFFFF0U, 5);
   const auto room = ring.input_room();
   ASSERT_GE(room.size(), 4112U);
   std::copy_n("request from a ring.", 20, room.data());
   ring.add_input(20);
-  EXPECT_EQ(ring.req_cons(), 4U) << "32 bits, as in the page";
+  EXPECT_EQ(ring.req_cons(), 4U) << "the index wraps at 32 bits, as in the ring page";
   ASSERT_TRUE(ring.output().append("reply"));
   auto progress = ring.progress();
   progress.out_end = ring.output().end();
@@ -287,7 +287,7 @@ TEST_F(SessionSlotTest, ARingsIndicesFollowFromTheBytesMoved) {
   EXPECT_EQ(after.unfinished_send(), 0U);
 }
 
-TEST_F(SessionSlotTest, ASendIntoARingThatWasUnderWayIsKnown) {
+TEST_F(SessionSlotTest, DetectsInterruptedRingSend) {
   SessionSlot& ring = test::open_slot(*area_, 2, SessionKind::kRing);
   ASSERT_TRUE(ring.output().append("reply"));
   auto progress = ring.progress();

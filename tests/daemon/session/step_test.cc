@@ -1,6 +1,6 @@
-// Whoever is killed is killed between two instructions. A child goes through an operation one
-// instruction at a time; after each of them a successor adopts a copy of the area, as if the child
-// had died there, and must find what was before the operation or what is after it.
+// Tests crash safety at every instruction boundary. A child process is single-stepped through an
+// operation. After each instruction, a successor adopts a copy of the area as if the child had been
+// killed there, and must find the state from either before or after the operation.
 #include <gtest/gtest.h>
 #include <sys/ioctl.h>
 #include <sys/ptrace.h>
@@ -21,10 +21,10 @@ namespace vxs::daemon::test {
 namespace {
 
 constexpr SessionArea::Options kOne{.slots = 1, .output_limit = 65536, .log_limit = 65536};
-/// So much of each stream's region is copied.
+/// The number of bytes copied from the start of each stream's region.
 constexpr std::uint64_t kCopied = 48 * 1024;
 
-/// What a successor finds of the connection.
+/// The state of the connection as a successor sees it.
 struct Found {
   bool open = false;
   std::string input;
@@ -69,7 +69,7 @@ class Successor {
                  .length = kCopied}};
   }
 
-  /// False: nothing happened since the last time, neither in the area nor at the sockets.
+  /// Returns true if the area or the sockets have changed since the previous call.
   bool changed() {
     bool changed = false;
     for (Region& region : regions_) {
@@ -123,9 +123,9 @@ class Successor {
 
 class WireSteps : public testing::Test {
  protected:
-  /// Runs `setup`, then `steps` by single instructions.
+  /// Runs `setup`, then single-steps through `steps`.
   void run(const Step& setup, const std::vector<Step>& steps) {
-    // What is to be found after each step comes from a run of the same in one go.
+    // Run the steps without tracing first, to record the expected state after each one.
     std::vector<Found> expected;
     {
       const Stage stage;
@@ -156,7 +156,7 @@ class WireSteps : public testing::Test {
     for (;;) {
       ASSERT_EQ(::ptrace(PTRACE_SINGLESTEP, child, nullptr, nullptr), 0);
       ASSERT_EQ(::waitpid(child, &status, 0), child);
-      ASSERT_TRUE(WIFSTOPPED(status)) << "the child ended";
+      ASSERT_TRUE(WIFSTOPPED(status)) << "the child exited unexpectedly";
       if (WSTOPSIG(status) != SIGTRAP) break;
       ++instructions_;
       if (!successor.changed()) continue;
@@ -170,8 +170,8 @@ class WireSteps : public testing::Test {
     const bool ended = WSTOPSIG(status) == SIGSTOP;
     ::kill(child, SIGKILL);
     ::waitpid(child, &status, 0);
-    EXPECT_TRUE(ended) << "the child was stopped by a signal";
-    EXPECT_EQ(at, expected.size() - 1) << "the last step changes something";
+    EXPECT_TRUE(ended) << "the child was stopped by an unexpected signal";
+    EXPECT_EQ(at, expected.size() - 1) << "the last step should change the state";
     EXPECT_EQ(successor.look(), expected.back());
     EXPECT_GT(instructions_, 200U);
   }
@@ -208,7 +208,7 @@ Step handled(std::size_t bytes) {
   };
 }
 
-TEST_F(WireSteps, ARequestIsReceivedAndAnsweredInSteps) {
+TEST_F(WireSteps, ReceivingAndReplyingAreCrashSafe) {
   run(
       [](const Stage& stage) {
         open(stage);
@@ -233,7 +233,7 @@ TEST_F(WireSteps, ARequestIsReceivedAndAnsweredInSteps) {
        }});
 }
 
-TEST_F(WireSteps, NoByteIsInTwoPlacesOrInNone) {
+TEST_F(WireSteps, NoByteIsDuplicatedOrLost) {
   const Stage stage;
   open(stage);
   write_all(stage.pair.peer.get(), "ping");
@@ -271,7 +271,7 @@ TEST_F(WireSteps, NoByteIsInTwoPlacesOrInNone) {
   EXPECT_EQ(moved, 4 + 12);
 }
 
-TEST_F(WireSteps, InputMovesToTheBeginningOfItsBuffer) {
+TEST_F(WireSteps, InputCompactionIsCrashSafe) {
   run(
       [](const Stage& stage) {
         open(stage);
@@ -283,7 +283,7 @@ TEST_F(WireSteps, InputMovesToTheBeginningOfItsBuffer) {
       {receive, handled(50), receive, handled(9050)});
 }
 
-TEST_F(WireSteps, TheSocketsCountBeginsAnew) {
+TEST_F(WireSteps, PeekOffsetResetIsCrashSafe) {
   run(
       [](const Stage& stage) {
         open(stage);
@@ -296,7 +296,7 @@ TEST_F(WireSteps, TheSocketsCountBeginsAnew) {
       {receive, handled(7)});
 }
 
-TEST_F(WireSteps, TheFirstReceiveAttaches) {
+TEST_F(WireSteps, AttachOnFirstReceiveIsCrashSafe) {
   run(
       [](const Stage& stage) {
         test::open_slot(*stage.area, 1);
@@ -305,7 +305,7 @@ TEST_F(WireSteps, TheFirstReceiveAttaches) {
       {receive, handled(3)});
 }
 
-TEST_F(WireSteps, OutputMovesToTheFrontOfItsRegion) {
+TEST_F(WireSteps, OutputCompactionIsCrashSafe) {
   run(
       [](const Stage& stage) {
         open(stage);
@@ -330,7 +330,7 @@ TEST_F(WireSteps, OutputMovesToTheFrontOfItsRegion) {
        }});
 }
 
-TEST_F(WireSteps, PublishedOutputIsRewrittenAtOnce) {
+TEST_F(WireSteps, RewritingPublishedOutputIsAtomic) {
   run(
       [](const Stage& stage) {
         open(stage);
@@ -343,7 +343,7 @@ TEST_F(WireSteps, PublishedOutputIsRewrittenAtOnce) {
          ASSERT_TRUE(output.rewrite(300, output.view(500, output.end()), 800));
        },
        [](const Stage& stage) {
-         // In front of itself, this time.
+         // This time the new content is placed in front of the old.
          SessionStream& output = stage.slot().output();
          ASSERT_TRUE(output.rewrite(0, output.view(100, output.end()), 700));
        },
@@ -355,7 +355,7 @@ TEST_F(WireSteps, PublishedOutputIsRewrittenAtOnce) {
        }});
 }
 
-TEST_F(WireSteps, ABurstsMemoryIsGivenBack) {
+TEST_F(WireSteps, FreeingBurstMemoryIsCrashSafe) {
   run(
       [](const Stage& stage) {
         open(stage);
@@ -370,7 +370,7 @@ TEST_F(WireSteps, ABurstsMemoryIsGivenBack) {
       }});
 }
 
-TEST_F(WireSteps, AConnectionBeginsAndEndsAtOnce) {
+TEST_F(WireSteps, OpeningAndClosingSlotAreAtomic) {
   run([](const Stage&) {}, {[](const Stage& stage) { test::open_slot(*stage.area, 1); },
                             [](const Stage& stage) { stage.slot().set_next_tx(9); },
                             [](const Stage& stage) {

@@ -42,7 +42,7 @@ SessionSlot& open_slot(SessionArea& area, ConnectionId connection, SessionKind k
                                     .kind = kind,
                                     .descriptor = connection + 100,
                                     .peer = {.domid = 7, .command = "xl"}});
-  if (!slot) give_up("no slot");
+  if (!slot) give_up("cannot open a slot");
   return **slot;
 }
 
@@ -55,10 +55,10 @@ SessionSlot* find_slot(const SessionArea& area, ConnectionId connection) {
 
 RawArea::RawArea(int fd) {
   struct stat status {};
-  if (::fstat(fd, &status) != 0) give_up("fstat");
+  if (::fstat(fd, &status) != 0) give_up("fstat failed");
   size_ = static_cast<std::uint64_t>(status.st_size);
   void* base = ::mmap(nullptr, size_, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-  if (base == MAP_FAILED) give_up("mmap");
+  if (base == MAP_FAILED) give_up("mmap failed");
   base_ = static_cast<char*>(base);
 }
 
@@ -84,21 +84,21 @@ session_layout::Control& RawArea::control(std::uint32_t index) const {
 
 std::uint64_t pages_of(int fd) {
   struct stat status {};
-  if (::fstat(fd, &status) != 0) give_up("fstat");
+  if (::fstat(fd, &status) != 0) give_up("fstat failed");
   return static_cast<std::uint64_t>(status.st_blocks) * 512 / session_layout::kPage;
 }
 
 Pair make_pair() {
   int fds[2];
   if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds) != 0) {
-    give_up("socketpair");
+    give_up("socketpair failed");
   }
   return {.ours = process::Descriptor(fds[0]), .peer = process::Descriptor(fds[1])};
 }
 
 void write_all(int fd, std::string_view bytes) {
   if (::write(fd, bytes.data(), bytes.size()) != static_cast<ssize_t>(bytes.size())) {
-    give_up("write");
+    give_up("write failed");
   }
 }
 

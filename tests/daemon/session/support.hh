@@ -1,4 +1,5 @@
-// What the session area's tests share: small areas, restarts, and a look at what lies in memory.
+// Helpers for session area tests: small areas, simulated restarts and raw access to an area's
+// memory. If an operation fails, the helpers print the reason and exit the test program.
 #pragma once
 
 #include <cstdint>
@@ -15,19 +16,19 @@ namespace vxs::daemon::test {
 inline constexpr SessionArea::Options kSmall{
     .slots = 8, .output_limit = 1024 * 1024, .log_limit = 256 * 1024};
 
-/// A new area; ends the test program if there is none.
+/// Creates a new area.
 std::unique_ptr<SessionArea> make_area(const SessionArea::Options& options = kSmall);
-/// Adopts a duplicate of `fd`; ends the test program, saying why, if that fails.
+/// Adopts the area through a duplicate of `fd`. The caller keeps ownership of `fd`.
 std::unique_ptr<SessionArea> adopt(int fd);
-/// The process dies, another one takes up what it left.
+/// Simulates a crash and restart by destroying `area` and adopting its memfd.
 std::unique_ptr<SessionArea> restart(std::unique_ptr<SessionArea> area);
-/// A slot of `area`, which must have room.
+/// Opens a slot for `connection`. The area must have a free slot.
 SessionSlot& open_slot(SessionArea& area, ConnectionId connection,
                        SessionKind kind = SessionKind::kSocket);
-/// The open slot of `connection`; nullptr: none.
+/// Returns the open slot of `connection`, or nullptr if there is none.
 SessionSlot* find_slot(const SessionArea& area, ConnectionId connection);
 
-/// A second mapping of an area, as a test sees and damages it.
+/// A second mapping of an area, through which tests inspect and corrupt it.
 class RawArea {
  public:
   explicit RawArea(int fd);
@@ -45,21 +46,21 @@ class RawArea {
   std::uint64_t size_;
 };
 
-/// Pages of memory an area holds.
+/// Returns the number of pages allocated to the area's memfd.
 std::uint64_t pages_of(int fd);
 
-/// A connected pair of stream sockets that do not block.
+/// A connected pair of non-blocking stream sockets.
 struct Pair {
   process::Descriptor ours;
   process::Descriptor peer;
 };
 Pair make_pair();
-/// Writes all of `bytes` to a socket that has room for them.
+/// Writes all of `bytes` to a socket, which must have enough buffer space.
 void write_all(int fd, std::string_view bytes);
-/// Everything a socket holds now.
+/// Reads all the data that is currently available on a socket.
 std::string read_all(int fd);
 
-/// `size` bytes that differ from position to position and from `seed` to `seed`.
+/// Returns `size` pseudo-random bytes determined by `seed`.
 std::string pattern(std::uint64_t seed, std::size_t size);
 
 }  // namespace vxs::daemon::test

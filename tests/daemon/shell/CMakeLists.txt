@@ -13,7 +13,7 @@ vxs_test(daemon_process_test
   LINK vxs_process vxs_test_support)
 add_dependencies(daemon_process_test tiny_daemon old_kernel)
 add_test(NAME daemon_process_old_kernel
-  COMMAND old_kernel $<TARGET_FILE:daemon_process_test> --gtest_filter=ProcessEnd.*)
+  COMMAND old_kernel $<TARGET_FILE:daemon_process_test> --gtest_filter=ProcessExit.*)
 
 vxs_test(daemon_logging_test
   SOURCES log_test.cc rate_limiter_test.cc trace_test.cc

@@ -1,4 +1,4 @@
-// Calls parse_config() as main() would, with an environment of the test's choice.
+// Fixture that calls parse_config() as main() does, with an environment that the test controls.
 #pragma once
 
 #include <fstream>
@@ -26,7 +26,7 @@ class ConfigTest : public ::testing::Test {
     return parse_config(static_cast<int>(argv.size()), argv.data(), environment_);
   }
 
-  /// As SIGHUP does, after `before`.
+  /// Reloads the configuration as SIGHUP does. `before` is the configuration currently in use.
   tl::expected<Config, ConfigError> parse_again(std::vector<std::string> arguments,
                                                 const Config& before) {
     arguments.insert(arguments.begin(), "vxenstored");
@@ -36,7 +36,7 @@ class ConfigTest : public ::testing::Test {
                               before.config_file);
   }
 
-  /// Parses what must be right.
+  /// Parses arguments that must be valid. Fails the test if they are not.
   Config good(const std::vector<std::string>& arguments) {
     auto config = parse(arguments);
     if (!config) {
@@ -46,11 +46,12 @@ class ConfigTest : public ::testing::Test {
     return *config;
   }
 
-  /// The error text of what must be wrong; "" (and a failure) if it is not.
+  /// Parses arguments that must be invalid and returns the error message. If they are accepted,
+  /// fails the test and returns "".
   std::string bad(const std::vector<std::string>& arguments) {
     const auto config = parse(arguments);
     if (config) {
-      ADD_FAILURE() << "accepted";
+      ADD_FAILURE() << "invalid arguments were accepted";
       return "";
     }
     EXPECT_EQ(config.error().exit_code, 1);

@@ -1,4 +1,4 @@
-// Daemon form: the foreground parent tells the truth about the daemon.
+// Tests daemon mode. The foreground parent must report accurately whether the daemon started.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <signal.h>
@@ -30,7 +30,7 @@ bool connects(const std::string& path) {
 class DaemonForm : public TinyDaemonTest {
  protected:
   ~DaemonForm() override {
-    // The background daemon is nobody's child: end it by its pid file.
+    // The background daemon is not a child of this process, so find it through its pid file.
     const int pid = background_pid();
     if (pid > 0) {
       ::kill(pid, SIGTERM);
@@ -42,7 +42,8 @@ class DaemonForm : public TinyDaemonTest {
     return std::atoi(support::contents(in("pid")).c_str());
   }
 
-  /// "key=value" of the report, which the daemon writes after it said that it is ready.
+  /// Returns the value of `key` in the report file, which the daemon writes after it signals
+  /// readiness.
   std::string reported(const std::string& key) {
     EXPECT_TRUE(eventually(
         [&] { return support::contents(in("report")).find("end=1") != std::string::npos; }));
@@ -62,7 +63,7 @@ TEST_F(DaemonForm, I5_ParentExitsWhenSocketAndPidFileAreReady) {
   const auto before = std::chrono::steady_clock::now();
   support::ChildProcess parent = start({"-F", in("pid")}, env);
   EXPECT_EQ(exit_code(parent), 0) << output();
-  // No grace from here on: launch-xenstore reads the file at once.
+  // Do not wait here: launch-xenstore reads the pid file immediately.
   const std::string pid = support::contents(in("pid"));
   EXPECT_TRUE(connects(in("run/socket")));
   EXPECT_GE(std::chrono::steady_clock::now() - before, std::chrono::milliseconds(300));
@@ -70,11 +71,12 @@ TEST_F(DaemonForm, I5_ParentExitsWhenSocketAndPidFileAreReady) {
   EXPECT_NE(parent.pid(), std::atoi(pid.c_str()));
 }
 
-TEST_F(DaemonForm, I8_DaemonHasASessionRootDirectoryAndNullDescriptors) {
+TEST_F(DaemonForm, I8_DetachesFromParentEnvironment) {
   support::ChildProcess parent = start({"-F", in("pid")}, with_report());
   ASSERT_EQ(exit_code(parent), 0) << output();
   EXPECT_NE(reported("sid"), std::to_string(::getsid(0)));
-  EXPECT_NE(reported("sid"), reported("pid"));  // no session leader: no terminal can become its own
+  // Not a session leader, so the daemon cannot acquire a controlling terminal.
+  EXPECT_NE(reported("sid"), reported("pid"));
   EXPECT_EQ(reported("cwd"), "/");
   EXPECT_EQ(reported("umask"), std::to_string(0077));
   EXPECT_EQ(reported("fd0"), "/dev/null");
@@ -82,7 +84,7 @@ TEST_F(DaemonForm, I8_DaemonHasASessionRootDirectoryAndNullDescriptors) {
   EXPECT_EQ(reported("fd2"), "/dev/null");
 }
 
-TEST_F(DaemonForm, I8_PidFileIsPrivateAndGoesWithAnOrderlyEnd) {
+TEST_F(DaemonForm, I8_PidFileIsPrivateAndRemovedOnCleanShutdown) {
   support::ChildProcess parent = start({"-F", in("pid")});
   ASSERT_EQ(exit_code(parent), 0) << output();
   struct stat status {};
@@ -92,20 +94,20 @@ TEST_F(DaemonForm, I8_PidFileIsPrivateAndGoesWithAnOrderlyEnd) {
   EXPECT_TRUE(eventually([&] { return ::access(in("pid").c_str(), F_OK) != 0; }));
 }
 
-TEST_F(DaemonForm, I5_ParentPrintsTheDaemonsErrorAndExitsOne) {
+TEST_F(DaemonForm, I5_ParentPrintsDaemonErrorAndExitsWithOne) {
   support::ChildProcess parent =
       start({"-F", in("pid")}, {{"TINY_FAIL", "the journal is damaged"}});
   EXPECT_EQ(exit_code(parent), 1);
   EXPECT_EQ(output(), "vxenstored: the journal is damaged\n");
 }
 
-TEST_F(DaemonForm, I5_ParentSaysHowTheDaemonDied) {
+TEST_F(DaemonForm, I5_ParentReportsFatalSignal) {
   support::ChildProcess parent = start({"-F", in("pid")}, {{"TINY_DIE", "9"}});
   EXPECT_EQ(exit_code(parent), 1);
   EXPECT_THAT(output(), HasSubstr("killed by signal 9 during start-up"));
 }
 
-TEST_F(DaemonForm, I5_SecondInstanceFailsThroughTheParentToo) {
+TEST_F(DaemonForm, I5_ParentReportsSecondInstanceFailure) {
   support::ChildProcess first = start({"-F", in("pid")});
   ASSERT_EQ(exit_code(first), 0) << output();
   support::ChildProcess second = start({"-F", in("pid")}, {}, "second");
@@ -114,7 +116,7 @@ TEST_F(DaemonForm, I5_SecondInstanceFailsThroughTheParentToo) {
               HasSubstr("pid " + std::to_string(background_pid())));
 }
 
-TEST_F(DaemonForm, ForegroundStaysTheSameProcess) {
+TEST_F(DaemonForm, ForegroundModeDoesNotFork) {
   support::ChildProcess daemon = start({"-N", "-F", in("pid")}, with_report());
   EXPECT_EQ(reported("pid"), std::to_string(daemon.pid()));
   EXPECT_EQ(background_pid(), daemon.pid());
@@ -146,7 +148,7 @@ class NotifySocket {
   process::Descriptor socket_;
 };
 
-TEST_F(DaemonForm, I6_ReadyGoesToTheNotifySocketAndTheVariableIsUnset) {
+TEST_F(DaemonForm, I6_SendsReadyAndUnsetsNotifySocket) {
   NotifySocket notify(in("notify"));
   auto env = with_report();
   env["NOTIFY_SOCKET"] = in("notify");
@@ -156,7 +158,7 @@ TEST_F(DaemonForm, I6_ReadyGoesToTheNotifySocketAndTheVariableIsUnset) {
   EXPECT_EQ(reported("notify"), "unset");
 }
 
-TEST_F(DaemonForm, I6_ReadyGoesToAnAbstractNotifySocketToo) {
+TEST_F(DaemonForm, I6_SendsReadyToAbstractNotifySocket) {
   const std::string name = "@vxs-shell-test-" + std::to_string(::getpid());
   NotifySocket notify(name);
   auto env = with_report();
@@ -166,7 +168,7 @@ TEST_F(DaemonForm, I6_ReadyGoesToAnAbstractNotifySocketToo) {
   EXPECT_EQ(reported("notify"), "unset");
 }
 
-TEST_F(DaemonForm, I6_DeadNotifySocketDoesNotStopTheDaemon) {
+TEST_F(DaemonForm, I6_MissingNotifySocketIsNotFatal) {
   auto env = with_report();
   env["NOTIFY_SOCKET"] = in("nobody");
   support::ChildProcess daemon = start({"-N"}, env);

@@ -1,4 +1,4 @@
-// The TOML file: all keys, and complaints that name file and line.
+// Tests for the TOML configuration file: the effect of every key, and errors with file and line.
 #include <gmock/gmock.h>
 #include <sys/stat.h>
 
@@ -22,13 +22,13 @@ using ::testing::IsSupersetOf;
 
 class File : public ConfigTest {
  protected:
-  /// The complaint about a file, without its name.
+  /// Parses `text`, which must be invalid, and returns the error message without the file name.
   std::string complaint(const std::string& text) {
     const std::string path = "/etc/some.toml";
     Config config;
     const auto read = parse_text(path, text, config);
     if (read) {
-      ADD_FAILURE() << "accepted: " << text;
+      ADD_FAILURE() << "invalid file was accepted: " << text;
       return "";
     }
     EXPECT_EQ(read.error().text.rfind(path, 0), 0U) << read.error().text;
@@ -42,7 +42,7 @@ class File : public ConfigTest {
   static std::string example() { return source_file("docs/vxenstored.toml.example"); }
 };
 
-TEST_F(File, EveryKeyHasItsEffect) {
+TEST_F(File, AppliesEveryKey) {
   const std::string file = write_file(
       "run-dir = '/r'\nsocket = '/so'\npid-file = '/p'\nstate-dir = '/s'\njournal-dir = '/j'\n"
       "log-dir = '/l'\ndurability = 'disk'\non-reboot = 'reset'\nhistory = false\n"
@@ -74,7 +74,7 @@ TEST_F(File, EveryKeyHasItsEffect) {
   EXPECT_EQ(config.watch_event_timeout, std::chrono::seconds(11));
 }
 
-TEST_F(File, HistoryIsASwitchOrATable) {
+TEST_F(File, HistoryAcceptsBooleanOrTable) {
   EXPECT_FALSE(good({"--config", write_file("history = false\n")}).history);
   const Config config = good({"--config", write_file("[history]\nenabled = false\n"
                                                      "redact = ['/vm/*/pw', '/keys/**']\n")});
@@ -95,7 +95,7 @@ TEST_F(File, HistoryIsASwitchOrATable) {
               HasSubstr(":2: invalid value '2' for 'history.max-size'"));
 }
 
-TEST_F(File, RedactTakesOnlyPatternsOfPaths) {
+TEST_F(File, RedactAcceptsOnlyPathPatterns) {
   EXPECT_THAT(complaint("[history]\nredact = '/a'\n"),
               HasSubstr(":2: invalid value '/a' for 'history.redact': expected an array"));
   EXPECT_THAT(complaint("[history]\nredact = [\n'/a',\n'b']\n"),
@@ -109,8 +109,8 @@ TEST_F(File, RedactTakesOnlyPatternsOfPaths) {
   EXPECT_THAT(complaint(many + "]\n"), HasSubstr("at most 100"));
 }
 
-// What an operator is to know of, both places name.
-TEST_F(File, KnownSecretsAreRedactedUnlessToldOtherwise) {
+// The example configuration and the man page must both list the default patterns.
+TEST_F(File, RedactsKnownSecretsByDefault) {
   std::vector<std::string_view> defaults(kSecrets.begin(), kSecrets.end());
   defaults.push_back(protocol::kCredentialsRule);
   EXPECT_THAT(good({}).redacted(), ElementsAreArray(defaults));
@@ -126,7 +126,7 @@ TEST_F(File, KnownSecretsAreRedactedUnlessToldOtherwise) {
   }
 }
 
-TEST_F(File, KeepFreeIsAShareASizeOrBoth) {
+TEST_F(File, KeepFreeAcceptsPercentageSizeOrBoth) {
   const auto keeps = [this](const std::string& value, std::uint64_t total_mib) {
     const Config config =
         good({"--config", write_file("[history]\nkeep-free = '" + value + "'\n")});
@@ -187,8 +187,8 @@ TEST_F(File, UnknownKeysAreErrorsWithFileAndLine) {
   EXPECT_THAT(complaint("\n[sheep]\nfoo = 2\n"), HasSubstr(":2: unknown key 'sheep'"));
 }
 
-// vxenstored-replicate reads the same file, and complains of its keys itself.
-TEST_F(File, TablesOfTheReplicatorAreLeftToIt) {
+// vxenstored-replicate reads the same file and validates its own keys.
+TEST_F(File, IgnoresReplicatorTables) {
   Config config;
   const auto read =
       parse_text("/f",
@@ -227,17 +227,17 @@ TEST_F(File, BadValuesAreErrorsWithFileAndLine) {
               HasSubstr(":1: invalid value '1M' for 'journal-max-size'"));
 }
 
-TEST_F(File, WhatIsNoTomlIsAnErrorWithFileAndLine) {
+TEST_F(File, SyntaxErrorsIncludeFileAndLine) {
   EXPECT_THAT(complaint("history = true\n= 3\n"), HasSubstr(":2: "));
   EXPECT_THAT(complaint("history = true\nhistory = true\n"), HasSubstr(":2: "));
 }
 
-TEST_F(File, FileThatCannotBeReadIsAnError) {
+TEST_F(File, RejectsUnreadableFile) {
   EXPECT_THAT(bad({"--config", dir_.path() + "/nowhere.toml"}), HasSubstr("nowhere.toml"));
   EXPECT_THAT(bad({"--config", dir_.path()}), HasSubstr("cannot read "));
 }
 
-TEST_F(File, ReadAgainItIsTheSameFileWithTheSameOptionsBeforeIt) {
+TEST_F(File, ReloadKeepsCommandLineOverrides) {
   const std::vector<std::string> line{"--config", write_file("[quota]\nnodes = 1\nwatches = 1\n"),
                                       "-E", "50"};
   const Config before = good(line);
@@ -252,7 +252,7 @@ TEST_F(File, ReadAgainItIsTheSameFileWithTheSameOptionsBeforeIt) {
   EXPECT_TRUE(wrong.error().text.starts_with(before.config_file + ":3: ")) << wrong.error().text;
 }
 
-TEST_F(File, ReadAgainTheDefaultOneMayHaveComeAndMustNotHaveGone) {
+TEST_F(File, ReloadAcceptsNewDefaultFileButRejectsRemovedOne) {
   const Config none = good({});
   EXPECT_EQ(none.config_file, "");
   environment_.default_config_file = write_file("[quota]\nnodes = 2\n");
@@ -266,8 +266,8 @@ TEST_F(File, ReadAgainTheDefaultOneMayHaveComeAndMustNotHaveGone) {
   EXPECT_THAT(gone.error().text, HasSubstr("cannot read "));
 }
 
-// Who waits for a writer serves nobody.
-TEST_F(File, ReadAgainAPipeIsRefused) {
+// Opening a FIFO blocks until there is a writer, which would stop the daemon from serving clients.
+TEST_F(File, ReloadRejectsPipe) {
   Config before;
   before.config_file = dir_.path() + "/pipe";
   ASSERT_EQ(::mkfifo(before.config_file.c_str(), 0600), 0);
@@ -276,16 +276,16 @@ TEST_F(File, ReadAgainAPipeIsRefused) {
   EXPECT_THAT(after.error().text, HasSubstr("is a pipe"));
 }
 
-TEST_F(File, EmptyFileIsFine) { EXPECT_TRUE(good({"--config", write_file("")}).history); }
+TEST_F(File, AcceptsEmptyFile) { EXPECT_TRUE(good({"--config", write_file("")}).history); }
 
-TEST_F(File, ExampleParsesAsItIs) {
+TEST_F(File, ExampleIsValid) {
   ASSERT_FALSE(example().empty());
   const Config config = good({"--config", write_file(example())});
   EXPECT_EQ(config.run_dir, "/var/run/xenstored");
 }
 
-// Each commented key must exist, and what the example calls the default must be the default.
-TEST_F(File, ExampleWithEveryKeyUncommentedGivesTheDefaults) {
+// Every commented-out key in the example must exist, and its value must be the real default.
+TEST_F(File, UncommentedExampleMatchesDefaults) {
   const std::string text =
       std::regex_replace(example(), std::regex("(^|\n)#([a-z-]+ = |\\[)"), "$1$2");
   ASSERT_NE(text, example());

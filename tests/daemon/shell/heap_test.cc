@@ -28,7 +28,7 @@ bool system_has_large_pages() {
   return !words.empty() && words.find("[never]") == std::string::npos;
 }
 
-/// 20 MB in blocks as small as the tree's.
+/// Allocates 20 MB in small blocks, similar to those of the tree.
 std::vector<Block> fill() {
   std::vector<Block> blocks;
   blocks.reserve(200'000);
@@ -36,23 +36,23 @@ std::vector<Block> fill() {
   return blocks;
 }
 
-TEST(Heap, AStartTakesItsMemoryInLargePagesAndTheRestOfTheProcessDoesNot) {
+TEST(Heap, UsesHugePagesOnlyDuringStartUp) {
 #if defined(VXS_ASAN) || defined(VXS_TSAN)
-  GTEST_SKIP() << "the sanitizer's heap";
+  GTEST_SKIP() << "the sanitizer replaces the allocator";
 #endif
-  if (!system_has_large_pages()) GTEST_SKIP() << "the system has no large pages";
+  if (!system_has_large_pages()) GTEST_SKIP() << "transparent huge pages are unavailable";
   process::bound_heaps();
   std::vector<Block> kept;
   {
     const process::LargePages large;
     const long before = page_faults();
     kept = fill();
-    EXPECT_LT(page_faults() - before, 200);  // without: 5,000
+    EXPECT_LT(page_faults() - before, 200);  // about 5,000 without huge pages
   }
-  EXPECT_LT(mallinfo2().keepcost, std::size_t{2} << 20) << "what was reserved is given back";
+  EXPECT_LT(mallinfo2().keepcost, std::size_t{2} << 20) << "the reserved memory should be released";
   const std::size_t mapped = mallinfo2().hblkhd;
   const Block large(std::malloc(4 << 20), &std::free);
-  EXPECT_GT(mallinfo2().hblkhd, mapped) << "large blocks are mapped one by one again";
+  EXPECT_GT(mallinfo2().hblkhd, mapped) << "large blocks should use mmap() again";
 }
 
 }  // namespace

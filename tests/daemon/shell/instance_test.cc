@@ -1,5 +1,5 @@
-// One user per socket, state directory, journal directory and pid file; the second one is told
-// who the first is.
+// Only one instance may use a given socket, state directory, journal directory or pid file. A
+// second instance must fail with an error that identifies the first.
 #include <gmock/gmock.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -23,7 +23,8 @@ using ::testing::HasSubstr;
 
 class SecondInstance : public TinyDaemonTest {
  protected:
-  /// What a second instance says that shares exactly what `arguments` and the run directory say.
+  /// Starts a second instance with `arguments` and `rundir`, checks that it fails, and returns its
+  /// output.
   std::string refusal(const std::vector<std::string>& arguments, const std::string& rundir) {
     auto all = arguments;
     all.insert(all.begin(), "-N");
@@ -37,9 +38,9 @@ class SecondInstance : public TinyDaemonTest {
   }
 };
 
-TEST_F(SecondInstance, SharingTheSocketIsToldWhoAnswersThere) {
+TEST_F(SecondInstance, SharedSocketErrorNamesHolder) {
   support::ChildProcess first = start_ready({});
-  // Everything else is its own.
+  // Only the socket is shared.
   support::ChildProcess second = start(
       {"-N"}, {{"XENSTORED_RUNDIR", in("other")}, {"XENSTORED_PATH", in("run/socket")}}, "second");
   EXPECT_EQ(exit_code(second), 1);
@@ -47,28 +48,29 @@ TEST_F(SecondInstance, SharingTheSocketIsToldWhoAnswersThere) {
   EXPECT_TRUE(first.running());
 }
 
-TEST_F(SecondInstance, SharingTheStateDirectoryIsToldTheHolder) {
+TEST_F(SecondInstance, SharedStateDirectoryErrorNamesHolder) {
   support::ChildProcess first = start_ready({"--state-dir", in("s")});
   EXPECT_THAT(refusal({"--state-dir", in("s")}, "other"),
               AllOf(HasSubstr("state directory"), HasSubstr(in("s")), names(first)));
 }
 
-TEST_F(SecondInstance, SharingTheJournalDirectoryIsToldTheHolder) {
+TEST_F(SecondInstance, SharedJournalDirectoryErrorNamesHolder) {
   support::ChildProcess first = start_ready({"--journal-dir", in("j")});
   EXPECT_THAT(refusal({"--journal-dir", in("j")}, "other"),
               AllOf(HasSubstr("journal directory"), HasSubstr(in("j")), names(first)));
 }
 
-TEST_F(SecondInstance, I8_SharingThePidFileIsToldTheHolderAndLeavesItAlone) {
+TEST_F(SecondInstance, I8_SharedPidFileErrorNamesHolderAndKeepsFile) {
   support::ChildProcess first = start_ready({"-F", in("pid")});
   EXPECT_THAT(refusal({"-F", in("pid")}, "other"),
               AllOf(HasSubstr("pid file"), HasSubstr(in("pid")), names(first)));
   EXPECT_EQ(support::contents(in("pid")), std::to_string(first.pid()) + "\n");
 }
 
-// The stock daemons do not lock theirs: a start that was rightly refused left it empty, and a
-// missing one was made, at which the launcher does not start anything any more (I5).
-TEST_F(SecondInstance, Bug_I8_ARefusedStartLeavesAnUnlockedPidFileAsItIs) {
+// Regression test: the stock daemons do not lock their pid file. A refused start used to truncate
+// that file, or create it if it was missing, after which the launcher would not start a daemon
+// (I5).
+TEST_F(SecondInstance, Bug_I8_RefusedStartDoesNotTouchUnlockedPidFile) {
   support::ChildProcess first = start_ready({});
   std::ofstream(in("pid")) << "4711\n";
   for (const char* const file : {"pid", "none"}) {
@@ -82,14 +84,14 @@ TEST_F(SecondInstance, Bug_I8_ARefusedStartLeavesAnUnlockedPidFileAsItIs) {
   EXPECT_FALSE(std::filesystem::exists(in("none")));
 }
 
-TEST_F(SecondInstance, SharingNothingStarts) {
+TEST_F(SecondInstance, StartsIfNothingIsShared) {
   support::ChildProcess first = start_ready({"-F", in("pid")});
   support::ChildProcess second = start({"-N"}, {{"XENSTORED_RUNDIR", in("other")}}, "second");
   EXPECT_TRUE(eventually(
       [&] { return support::contents(in("second")).find("ready") != std::string::npos; }));
 }
 
-TEST_F(SecondInstance, AfterKillNineTheNextOneTakesOver) {
+TEST_F(SecondInstance, StartsAfterFirstIsKilled) {
   support::ChildProcess first = start_ready({"-F", in("pid")});
   first.kill9();
   EXPECT_EQ(support::contents(in("pid")), std::to_string(first.pid()) + "\n");
@@ -99,8 +101,8 @@ TEST_F(SecondInstance, AfterKillNineTheNextOneTakesOver) {
   EXPECT_EQ(support::contents(in("pid")), std::to_string(second.pid()) + "\n");
 }
 
-// kill(1) returns long before the killed process has given its locks and sockets back.
-TEST_F(SecondInstance, RightAfterKillNineItWaitsForTheDyingOne) {
+// kill(1) returns long before the killed process has released its locks and sockets.
+TEST_F(SecondInstance, WaitsForKilledInstanceToExit) {
   for (int round = 0; round < 5; ++round) {
     const std::string name = "round" + std::to_string(round);
     support::ChildProcess first = start(
@@ -108,7 +110,7 @@ TEST_F(SecondInstance, RightAfterKillNineItWaitsForTheDyingOne) {
     ASSERT_TRUE(eventually([&] {
       return support::contents(in(name)).find("ready") != std::string::npos;
     })) << support::contents(in(name));
-    first.signal(SIGKILL);  // and nobody waits for it
+    first.signal(SIGKILL);  // do not wait for it to exit
     support::ChildProcess second = start({"-N", "-F", in("pid")}, {}, name + "-next");
     EXPECT_TRUE(eventually([&] {
       return support::contents(in(name + "-next")).find("ready") != std::string::npos;
@@ -134,15 +136,15 @@ TEST_F(Directories, A3_I12_AreCreatedWithTheirModes) {
   EXPECT_EQ(mode_of("run/journal"), 0700U);
 }
 
-TEST_F(Directories, ThatCannotBeMadeAreAnErrorWithTheName) {
+TEST_F(Directories, CreationErrorIncludesPath) {
   { std::ofstream(in("file")) << "x"; }
   support::ChildProcess daemon = start({"-N", "--journal-dir", in("file/journal")});
   EXPECT_EQ(exit_code(daemon), 1);
   EXPECT_THAT(output(), AllOf(HasSubstr(in("file")), HasSubstr("Not a directory")));
 }
 
-// The service manager may have the descriptor for a moment longer than the daemon that hands over.
-TEST(FileLock, Bug_ThatIsReleasedIsFreeWhoeverHasTheDescriptor) {
+// The service manager may hold the descriptor slightly longer than the daemon that is handing over.
+TEST(FileLock, Bug_ReleaseUnlocksDespiteDuplicateDescriptor) {
   const support::TempDir dir;
   const std::string path = dir.path() + "/lock";
   const auto lock = process::FileLock::acquire(path, "lock");

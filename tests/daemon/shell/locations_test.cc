@@ -1,4 +1,4 @@
-// Where things are: options before environment before file before defaults.
+// Tests path resolution. The order of precedence is options, environment, file, defaults.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/shell/config_fixture.hh"
@@ -10,7 +10,7 @@ using ::testing::HasSubstr;
 
 class Locations : public ConfigTest {};
 
-TEST_F(Locations, A1_WithoutVariablesTheCompiledInPlaces) {
+TEST_F(Locations, A1_UsesCompiledInPathsByDefault) {
   const Config config = good({});
   EXPECT_EQ(config.run_dir, "/var/run/xenstored");
   EXPECT_EQ(config.socket_path, "/var/run/xenstored/socket");
@@ -57,8 +57,8 @@ TEST_F(Locations, JournalAndStateDirectoryMustDiffer) {
   EXPECT_THAT(bad({"--state-dir=/s", "--journal-dir=/x/../s"}), HasSubstr("must differ"));
 }
 
-TEST_F(Locations, RelativeOptionsBeginAtTheWorkingDirectory) {
-  // The daemon changes to "/" later: what was relative must be absolute by then.
+TEST_F(Locations, ResolvesRelativePathsAgainstWorkingDirectory) {
+  // The daemon later changes directory to "/", so relative paths must be resolved first.
   const Config config = good({"-F", "pid", "--state-dir", "./s", "--journal-dir", "../j"});
   EXPECT_EQ(config.pid_file, "/somewhere/pid");
   EXPECT_EQ(config.state_dir, "/somewhere/s");
@@ -73,7 +73,7 @@ TEST_F(Locations, I12_RelativeTraceFileIsUnderTheLogDirectory) {
   EXPECT_EQ(good({"--config", file}).trace_file, "/logs/t");
 }
 
-TEST_F(Locations, OptionWinsOverEnvironmentOverFile) {
+TEST_F(Locations, OptionsOverrideEnvironmentWhichOverridesFile) {
   const std::string file = write_file(
       "run-dir = \"/file/run\"\nsocket = \"/file/socket\"\nstate-dir = \"/file/state\"\n"
       "history = false\n[quota]\nnodes = 5\nwatches = 6\n");
@@ -89,14 +89,14 @@ TEST_F(Locations, OptionWinsOverEnvironmentOverFile) {
   config = good({"--config", file, "--history=on", "-E", "7"});
   EXPECT_EQ(config.run_dir, "/env/run");
   EXPECT_EQ(config.socket_path, "/env/socket");
-  EXPECT_EQ(config.state_dir, "/file/state");  // the variable only moves its default
+  EXPECT_EQ(config.state_dir, "/file/state");  // the variable only changes the default
   EXPECT_TRUE(config.history);
   EXPECT_EQ(config.quotas[Quota::kNodes], 7U);
   EXPECT_EQ(config.quotas[Quota::kWatches], 6U);
   EXPECT_EQ(good({"--config", file, "--state-dir=/opt"}).state_dir, "/opt");
 }
 
-TEST_F(Locations, DefaultFileIsReadIfItExistsAndNoneIsNamed) {
+TEST_F(Locations, ReadsDefaultFileUnlessAnotherIsGiven) {
   EXPECT_TRUE(good({}).history);
   environment_.default_config_file = write_file("history = false\n", "default.toml");
   EXPECT_FALSE(good({}).history);
@@ -105,14 +105,14 @@ TEST_F(Locations, DefaultFileIsReadIfItExistsAndNoneIsNamed) {
   EXPECT_TRUE(good({"--config", other}).history);
 }
 
-TEST_F(Locations, JournalBudgetFollowsTheMemoryUnlessNamed) {
+TEST_F(Locations, DefaultJournalLimitScalesWithMemoryAndDisk) {
   constexpr std::uint64_t kMib = 1U << 20;
   EXPECT_EQ(good({}).journal_budget_bytes, 256 * kMib);
   environment_.memory_bytes = 1000 * kMib;
   EXPECT_EQ(good({}).journal_budget_bytes, 100 * kMib);
   environment_.memory_bytes = 100 * kMib;
   EXPECT_EQ(good({}).journal_budget_bytes, 64 * kMib);
-  // Bug: it could fill /run, which others need to start and to stop.
+  // Regression test: the journal could fill /run, which other services need to start and stop.
   environment_.disk_bytes = [](const std::string& directory) {
     return directory == "/var/run/xenstored/journal" ? 100 * kMib : 0;
   };
@@ -123,14 +123,14 @@ TEST_F(Locations, JournalBudgetFollowsTheMemoryUnlessNamed) {
   EXPECT_EQ(good({"--config", file}).journal_budget_bytes, 8 * kMib);
 }
 
-TEST_F(Locations, AfterRebootKeepsWithoutXenOnly) {
+TEST_F(Locations, RestoresAfterRebootByDefaultOnlyWithoutXen) {
   EXPECT_TRUE(good({}).keep_after_reboot(false));
   EXPECT_FALSE(good({}).keep_after_reboot(true));
   EXPECT_TRUE(good({"--on-reboot=restore"}).keep_after_reboot(true));
   EXPECT_FALSE(good({"--on-reboot=reset"}).keep_after_reboot(false));
 }
 
-TEST_F(Locations, ToolsResolveWithTheOptionsTheyHave) {
+TEST_F(Locations, ResolveAppliesToolOverrides) {
   environment_.xenstored_rundir = "/r";
   const auto config =
       resolve([](Config& said) { said.state_dir = "/s"; }, std::nullopt, environment_);

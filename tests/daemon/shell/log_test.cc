@@ -1,4 +1,4 @@
-// Log lines reach their place.
+// Tests that log messages reach the right destination.
 #include <gmock/gmock.h>
 #include <signal.h>
 
@@ -16,14 +16,14 @@ TEST_F(Log, ForegroundWritesTimeLevelAndTextToStandardError) {
               ::testing::MatchesRegex("[0-9-]+T[0-9:]+[.][0-9]+[+-][0-9:]+ info: ready\n"));
 }
 
-TEST_F(Log, LinesQueuedAtAnOrderlyEndAreWritten) {
+TEST_F(Log, FlushesQueuedLinesOnCleanShutdown) {
   support::ChildProcess daemon = start_ready({});
   daemon.signal(SIGTERM);
   EXPECT_EQ(exit_code(daemon), 0);
   EXPECT_THAT(output(), ::testing::HasSubstr("info: leaving\n"));
 }
 
-TEST_F(Log, DaemonFormWritesNothingToStandardError) {
+TEST_F(Log, DaemonModeWritesNothingToStandardError) {
   support::ChildProcess parent = start({"-F", in("pid")});
   ASSERT_EQ(exit_code(parent), 0);
   const int pid = std::atoi(support::contents(in("pid")).c_str());

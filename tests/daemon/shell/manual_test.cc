@@ -1,4 +1,4 @@
-// The manual pages say what the program says.
+// Checks that the man pages match the program's options and configuration keys.
 #include <gmock/gmock.h>
 
 #include <cstdlib>
@@ -28,8 +28,8 @@ std::set<std::string> matches(const std::string& text, const std::string& patter
 
 class Manual : public ConfigTest {};
 
-// In mdoc an option's entry is ".It Fl F Ar file , Fl -pid-file Ar file".
-TEST_F(Manual, OptionsAreThoseOfHelp) {
+// In mdoc, an option's entry has the form ".It Fl F Ar file , Fl -pid-file Ar file".
+TEST_F(Manual, OptionsMatchHelp) {
   const std::string help = parse({"--help"}).error().text;
   const std::string page = source_file("tools/man/vxenstored.8");
   std::string entries;
@@ -37,7 +37,7 @@ TEST_F(Manual, OptionsAreThoseOfHelp) {
   for (std::string line; std::getline(lines, line);) {
     if (line.rfind(".It Fl", 0) == 0) entries += line + "\n";
   }
-  // Option names stand at the beginning of a line of the help text: "  -F,--pid-file FILE  …".
+  // In the help text, option names are at the start of a line: "  -F,--pid-file FILE  …".
   std::string names;
   for (const std::string& column : matches(help, "(?:^|\n)  (-[-A-Za-z,]+)"))
     names += column + "\n";
@@ -46,7 +46,7 @@ TEST_F(Manual, OptionsAreThoseOfHelp) {
   EXPECT_EQ(matches(entries, "Fl (-?[A-Za-z][-a-z]*)"), in_help);
 }
 
-TEST_F(Manual, KeysOfTheFileAreThoseOfTheExample) {
+TEST_F(Manual, KeysMatchExampleFile) {
   const auto in_example =
       matches(source_file("docs/vxenstored.toml.example"), "(?:^|\n)#?([a-z-]+) = ");
   EXPECT_GT(in_example.size(), 20U);

@@ -1,4 +1,4 @@
-// The command line: every option has its effect, and bad ones are refused.
+// Tests for the command line: the effect of every option, and the rejection of invalid ones.
 #include <gmock/gmock.h>
 
 #include "tests/daemon/shell/config_fixture.hh"
@@ -12,7 +12,7 @@ using ::testing::IsEmpty;
 
 class Options : public ConfigTest {};
 
-TEST_F(Options, DefaultsAreThoseOfTheDocuments) {
+TEST_F(Options, DefaultsMatchDocumentation) {
   const Config config = good({});
   EXPECT_EQ(config.config_file, "");
   EXPECT_EQ(config.pid_file, "");
@@ -31,7 +31,7 @@ TEST_F(Options, DefaultsAreThoseOfTheDocuments) {
   EXPECT_THAT(config.trace_control, IsEmpty());
 }
 
-TEST_F(Options, G1_QuotaDefaultsAreThoseOfTheTable) {
+TEST_F(Options, G1_QuotaDefaultsMatchDocumentation) {
   const QuotaSettings quotas;
   EXPECT_EQ(quotas[Quota::kNodes], 1000U);
   EXPECT_EQ(quotas[Quota::kWatches], 128U);
@@ -45,7 +45,7 @@ TEST_F(Options, G1_QuotaDefaultsAreThoseOfTheTable) {
   EXPECT_EQ(quotas[Quota::kNodeSize], 2048U);
 }
 
-TEST_F(Options, I1_ShortOptionsHaveTheirEffect) {
+TEST_F(Options, I1_AppliesShortOptions) {
   const Config config = good({"-F",
                               "/p/pid",
                               "-N",
@@ -85,7 +85,7 @@ TEST_F(Options, I1_ShortOptionsHaveTheirEffect) {
   EXPECT_TRUE(config.keep_orphans);
 }
 
-TEST_F(Options, I1_LongOptionsHaveTheirEffect) {
+TEST_F(Options, I1_AppliesLongOptions) {
   const Config config =
       good({"--pid-file", "/p/pid", "--no-fork", "--trace-file=/t/trace", "--entry-nb=11",
             "--entry-size=12", "--watch-nb=13", "--transaction=14", "--perm-nb=15", "--path-max=16",
@@ -109,7 +109,7 @@ TEST_F(Options, I1_LongOptionsHaveTheirEffect) {
   EXPECT_THAT(config.trace_control, ElementsAre("+wrl", "-io"));
 }
 
-TEST_F(Options, OwnOptionsHaveTheirEffect) {
+TEST_F(Options, AppliesVxenstoredSpecificOptions) {
   const Config config = good({"--state-dir=/s", "--journal-dir=/j", "--durability=disk",
                               "--on-reboot=reset", "--history=off", "--xen=off"});
   EXPECT_EQ(config.state_dir, "/s");
@@ -124,8 +124,8 @@ TEST_F(Options, OwnOptionsHaveTheirEffect) {
   EXPECT_EQ(good({"--xen", "on"}).xen, XenMode::kOn);
 }
 
-// It is shared between hosts, and no host's own.
-TEST_F(Options, AStoreWithAQuorumHasNoGuestsAndOutlivesBoots) {
+// A quorum store is shared between hosts, so it is not tied to one host's guests or boot.
+TEST_F(Options, QuorumDurabilityDisablesXenAndSurvivesReboot) {
   const Config config = good({"--durability=quorum"});
   EXPECT_EQ(config.durability, store::Durability::kQuorum);
   EXPECT_EQ(config.xen, XenMode::kOff);
@@ -137,7 +137,7 @@ TEST_F(Options, AStoreWithAQuorumHasNoGuestsAndOutlivesBoots) {
   EXPECT_THAT(bad({"--durability=quorum", "-U"}), HasSubstr("with --live-update"));
 }
 
-TEST_F(Options, I1_EveryQuotaOfTheTableCanBeNamed) {
+TEST_F(Options, I1_EveryQuotaCanBeSetByName) {
   for (const QuotaInfo& info : quota_infos()) {
     if (info.soft) continue;
     EXPECT_EQ(good({"-Q", std::string(info.name) + "=7"}).quotas[info.quota], 7U) << info.name;
@@ -146,7 +146,7 @@ TEST_F(Options, I1_EveryQuotaOfTheTableCanBeNamed) {
   EXPECT_EQ(good({"-Q", "path-length=7"}).quotas[Quota::kPathMax], 7U);
 }
 
-TEST_F(Options, I1_TheLastOfSeveralCounts) {
+TEST_F(Options, I1_LastOccurrenceWins) {
   EXPECT_EQ(good({"-E", "5", "-Q", "nodes=6"}).quotas[Quota::kNodes], 6U);
   EXPECT_EQ(good({"-Q", "nodes=6", "-E", "5"}).quotas[Quota::kNodes], 5U);
   EXPECT_EQ(good({"-F", "/a", "-F", "/b"}).pid_file, "/b");
@@ -155,13 +155,13 @@ TEST_F(Options, I1_TheLastOfSeveralCounts) {
   EXPECT_EQ(two.quotas[Quota::kOutstanding], 2U);
 }
 
-TEST_F(Options, I1_PathLimitIsCappedAndZeroIsTheCap) {
+TEST_F(Options, I1_PathLimitIsCappedAndZeroMeansMaximum) {
   EXPECT_EQ(good({"-M", "3000"}).quotas[Quota::kPathMax], 2048U);
   EXPECT_EQ(good({"-M", "0"}).quotas[Quota::kPathMax], 2048U);
   EXPECT_EQ(good({"-M", "2047"}).quotas[Quota::kPathMax], 2047U);
 }
 
-TEST_F(Options, I1_BadValuesAreFatalAndNamed) {
+TEST_F(Options, I1_RejectsAndReportsInvalidValues) {
   EXPECT_THAT(bad({"-E", "many"}),
               HasSubstr("invalid value 'many' for -E,--entry-nb: expected an integer"));
   EXPECT_THAT(bad({"-E", "-1"}), HasSubstr("'-1'"));
@@ -189,7 +189,7 @@ TEST_F(Options, I1_UnknownOptionsAndPositionalArgumentsAreFatal) {
   EXPECT_THAT(bad({"-N", "--", "start"}), HasSubstr("start"));
 }
 
-TEST_F(Options, H7_WhatALiveUpdateAddsToACDaemonsCommandLine) {
+TEST_F(Options, H7_AcceptsCXenstoredLiveUpdateOptions) {
   EXPECT_FALSE(good({}).live_update);
   EXPECT_TRUE(good({"--live-update"}).live_update);
   const Config config = good({"--no-fork", "--pid-file", "/p", "-E", "5", "-I", "off", "-U"});
@@ -198,7 +198,7 @@ TEST_F(Options, H7_WhatALiveUpdateAddsToACDaemonsCommandLine) {
   EXPECT_EQ(config.quotas[Quota::kNodes], 5U);
 }
 
-TEST_F(Options, I1_A4_SplitStores) {
+TEST_F(Options, I1_A4_ParsesStoreAndControlDomainOptions) {
   const Config plain = good({"-N"});
   EXPECT_EQ(plain.store_domid, 0);
   EXPECT_EQ(plain.control_domid, 0);
@@ -229,9 +229,10 @@ TEST_F(Options, I2_RemovedOptionsWarnAndAreIgnored) {
   }
 }
 
-// oxenstored runs a program with its own options and --help, and gives its place to whoever ends
-// with success: ours ended at once then, and the host had no Xenstore.
-TEST_F(Options, Bug_HelpBesideOptionsOfAnotherProgramIsAnError) {
+// Regression test: oxenstored probes a new binary by running it with its own options plus --help,
+// and hands over if that succeeds. vxenstored passed the probe and then exited immediately, leaving
+// the host without Xenstore.
+TEST_F(Options, Bug_HelpWithUnknownOptionsFails) {
   const auto help = parse({"--live", "--restart", "--help"});
   ASSERT_FALSE(help.has_value());
   EXPECT_EQ(help.error().exit_code, 1);
@@ -264,7 +265,7 @@ TEST_F(Options, CheckConfigReportsResult) {
   EXPECT_THAT(invalid.text, HasSubstr(environment_.default_config_file + ":2: invalid value"));
 }
 
-TEST_F(Options, HelpAndVersionEndEarlyWithSuccess) {
+TEST_F(Options, HelpAndVersionExitSuccessfully) {
   for (const char* option : {"-H", "--help"}) {
     const auto help = parse({option});
     ASSERT_FALSE(help.has_value());

@@ -1,4 +1,5 @@
-// A process's end, on a new kernel and on an old one (old_kernel runs these tests, too).
+// Tests the detection of process exit. These tests also run under old_kernel, which simulates an
+// older kernel.
 #include "daemon/host/process/process_end.hh"
 
 #include <gtest/gtest.h>
@@ -25,20 +26,20 @@ bool ended(const Descriptor& end, int patience_ms) {
   return ::poll(&watched, 1, patience_ms) == 1;
 }
 
-TEST(ProcessEnd, AChildsEndIsToldAndLeavesItToItsParent) {
+TEST(ProcessEnd, DetectsChildExitWithoutReapingIt) {
   const pid_t pid = sleeper();
   const Descriptor end = end_of(pid);
   ASSERT_TRUE(end);
   EXPECT_FALSE(ended(end, 0));
   send_signal(end, pid, SIGTERM);
   EXPECT_TRUE(ended(end, 60'000));
-  send_signal(end, pid, SIGTERM);  // harmless
+  send_signal(end, pid, SIGTERM);  // harmless after the process has exited
   int status = 0;
   EXPECT_EQ(::waitpid(pid, &status, 0), pid);
   EXPECT_EQ(WTERMSIG(status), SIGTERM);
 }
 
-TEST(ProcessEnd, TheEndOfSomebodyElsesChildIsTold) {
+TEST(ProcessEnd, DetectsExitOfNonChild) {
   std::array<int, 2> ends{};
   ASSERT_EQ(::pipe(ends.data()), 0);
   const pid_t parent = ::fork();
@@ -56,7 +57,7 @@ TEST(ProcessEnd, TheEndOfSomebodyElsesChildIsTold) {
   send_signal(end, pid, SIGKILL);
   EXPECT_TRUE(ended(end, 60'000));
   EXPECT_EQ(::waitpid(parent, nullptr, 0), parent);
-  EXPECT_FALSE(end_of(pid)) << "there is none any more";
+  EXPECT_FALSE(end_of(pid)) << "the process should no longer exist";
   EXPECT_TRUE(errno == ESRCH || errno == ENOENT) << errno;
 }
 

@@ -1,4 +1,4 @@
-// The parts of becoming a daemon that need no process of their own.
+// Tests for the parts of daemon start-up that can run inside the test process.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <linux/sched.h>
@@ -38,7 +38,7 @@ sockaddr_un address_of(const std::string& path) {
   return address;
 }
 
-/// A socket bound to a path by somebody else, as the C daemon would.
+/// Binds a socket to `path` directly, as another program such as C xenstored would.
 Descriptor bound_elsewhere(const std::string& path, int type = SOCK_STREAM) {
   Descriptor fd(::socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
   const sockaddr_un address = address_of(path);
@@ -55,7 +55,7 @@ class Listen : public ::testing::Test {
 TEST_F(Listen, A3_SocketIsPrivateListeningAndNonBlocking) {
   const mode_t before = ::umask(0);
   const auto socket = ListenSocket::open(path_);
-  EXPECT_EQ(::umask(before), 0U);  // left as it was
+  EXPECT_EQ(::umask(before), 0U);  // the umask is unchanged
   ASSERT_TRUE(socket.has_value()) << socket.error().text;
   struct stat status {};
   ASSERT_EQ(::stat(path_.c_str(), &status), 0);
@@ -69,7 +69,7 @@ TEST_F(Listen, A3_SocketIsPrivateListeningAndNonBlocking) {
   EXPECT_NE(::fcntl(socket->fd(), F_GETFD) & FD_CLOEXEC, 0);
 }
 
-TEST_F(Listen, A3_BacklogTakesAtLeast128WaitingClients) {
+TEST_F(Listen, A3_BacklogHoldsAtLeast128Clients) {
   const auto socket = ListenSocket::open(path_);
   ASSERT_TRUE(socket.has_value());
   const sockaddr_un address = address_of(path_);
@@ -88,7 +88,7 @@ TEST_F(Listen, A3_StaleSocketIsReplaced) {
   EXPECT_TRUE(ListenSocket::open(path_).has_value());
 }
 
-TEST_F(Listen, SocketThatAnswersIsLeftAloneAndItsHolderNamed) {
+TEST_F(Listen, KeepsActiveSocketAndNamesItsHolder) {
   const Descriptor other = bound_elsewhere(path_);
   ASSERT_EQ(::listen(other.get(), 1), 0);
   const auto socket = ListenSocket::open(path_);
@@ -97,7 +97,7 @@ TEST_F(Listen, SocketThatAnswersIsLeftAloneAndItsHolderNamed) {
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
 }
 
-TEST_F(Listen, SocketWithAFullQueueIsInUseToo) {
+TEST_F(Listen, TreatsSocketWithFullBacklogAsInUse) {
   const Descriptor other = bound_elsewhere(path_);
   ASSERT_EQ(::listen(other.get(), 0), 0);
   const sockaddr_un address = address_of(path_);
@@ -114,7 +114,7 @@ TEST_F(Listen, SocketWithAFullQueueIsInUseToo) {
   EXPECT_THAT(socket.error().text, HasSubstr("in use"));
 }
 
-TEST_F(Listen, WhatIsNoStreamSocketIsNotTouched) {
+TEST_F(Listen, KeepsFileThatIsNotAStreamSocket) {
   { std::ofstream(path_) << "precious"; }
   EXPECT_THAT(ListenSocket::open(path_).error().text, HasSubstr("not a socket"));
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
@@ -124,13 +124,13 @@ TEST_F(Listen, WhatIsNoStreamSocketIsNotTouched) {
   EXPECT_EQ(::access(path_.c_str(), F_OK), 0);
 }
 
-TEST_F(Listen, NameThatIsTooLongIsAnError) {
+TEST_F(Listen, RejectsOverlongPath) {
   const auto socket = ListenSocket::open("/" + std::string(120, 'x'));
   ASSERT_FALSE(socket.has_value());
   EXPECT_THAT(socket.error().text, HasSubstr("at most 107 bytes"));
 }
 
-TEST(MakeDirectory, ModeIsExactWhateverTheUmaskAndExistingOnesStay) {
+TEST(MakeDirectory, IgnoresUmaskAndKeepsExistingModes) {
   const support::TempDir dir;
   const mode_t before = ::umask(0077);
   EXPECT_TRUE(make_directory(dir.path() + "/a/b", 0755).has_value());
@@ -150,7 +150,7 @@ TEST(Holder, NamesPidAndCommandLine) {
   EXPECT_THAT(describe_process(0x3FFFFFFF), HasSubstr("command line unavailable"));
 }
 
-TEST(Holder, TellsTheLivingFromThoseThatAreEnding) {
+TEST(Holder, DetectsExitingProcesses) {
   EXPECT_FALSE(is_ending(::getpid()));
   EXPECT_FALSE(is_ending(0x3FFFFFFF));
   const pid_t child = ::fork();
@@ -161,14 +161,15 @@ TEST(Holder, TellsTheLivingFromThoseThatAreEnding) {
   }
   EXPECT_FALSE(is_ending(child));
   ::kill(child, SIGKILL);
-  // A zombie at the latest: nobody has waited for it.
+  // The child is now exiting or a zombie, because it has not been reaped.
   EXPECT_TRUE(support::eventually([&] { return is_ending(child); }));
   ::waitpid(child, nullptr, 0);
   EXPECT_FALSE(is_ending(child));
 }
 
-// A second start named the daemon instead of its supervisor, and sent it the supervisor's signal.
-TEST(Holder, Bug_IsTheParentAlsoOfAChildWithALowerPid) {
+// Regression test: a second start identified the daemon instead of its supervisor as the lock
+// holder, and sent it the signal meant for the supervisor.
+TEST(Holder, Bug_ReportsParentEvenIfChildHasLowerPid) {
   const support::TempDir directory;
   const std::string file = directory.path() + "/lock";
   const auto lock = FileLock::acquire(file, "lock");
@@ -180,7 +181,7 @@ TEST(Holder, Bug_IsTheParentAlsoOfAChildWithALowerPid) {
     args.set_tid = reinterpret_cast<std::uintptr_t>(&wanted);
     args.set_tid_size = 1;
     child = ::syscall(SYS_clone3, &args, sizeof(args));
-    if (child < 0 && errno != EEXIST) GTEST_SKIP() << "only root can choose a pid, if one is free";
+    if (child < 0 && errno != EEXIST) GTEST_SKIP() << "choosing a pid requires root and a free pid";
   }
   while (child == 0) ::pause();
   EXPECT_EQ(lock_holder(file), ::getpid());
@@ -188,8 +189,9 @@ TEST(Holder, Bug_IsTheParentAlsoOfAChildWithALowerPid) {
   ::waitpid(static_cast<pid_t>(child), nullptr, 0);
 }
 
-// A start right after kill -9 was refused, because the lock seemed to be a living stranger's.
-TEST(Holder, Bug_IsWaitedForWhileOnlyItsLastThreadIsLeft) {
+// Regression test: a start immediately after kill -9 was refused because the lock appeared to be
+// held by an unrelated running process.
+TEST(Holder, Bug_WaitsForLastThreadOfExitingProcess) {
   const support::TempDir directory;
   const std::string file = directory.path() + "/lock";
   const pid_t child = ::fork();
@@ -200,7 +202,7 @@ TEST(Holder, Bug_IsWaitedForWhileOnlyItsLastThreadIsLeft) {
       std::this_thread::sleep_for(std::chrono::seconds(2));
       ::_exit(0);
     }).detach();
-    ::syscall(SYS_exit, 0);  // ends this thread alone
+    ::syscall(SYS_exit, 0);  // terminates only this thread
   }
   EXPECT_TRUE(support::eventually([&] { return is_ending(child); }));
   const auto lock = FileLock::acquire(file, "the file");
@@ -208,7 +210,7 @@ TEST(Holder, Bug_IsWaitedForWhileOnlyItsLastThreadIsLeft) {
   ::waitpid(child, nullptr, 0);
 }
 
-TEST(Signals, I9_WritingToAClosedPeerIsAnErrorCode) {
+TEST(Signals, I9_WriteToClosedPipeReturnsEpipe) {
   ::signal(SIGPIPE, SIG_DFL);
   prepare_signals();
   int ends[2];
@@ -219,7 +221,7 @@ TEST(Signals, I9_WritingToAClosedPeerIsAnErrorCode) {
   ::close(ends[1]);
 }
 
-TEST(Signals, WhatAParentBlockedIsUnblocked) {
+TEST(Signals, UnblocksInheritedSignals) {
   sigset_t term;
   ::sigemptyset(&term);
   ::sigaddset(&term, SIGTERM);
@@ -230,7 +232,7 @@ TEST(Signals, WhatAParentBlockedIsUnblocked) {
   EXPECT_EQ(::sigismember(&now, SIGTERM), 0);
 }
 
-TEST(Signals, ThreadsStartedWhileBlockedTakeNone) {
+TEST(Signals, NewThreadsInheritBlockedMask) {
   int in_thread = 0;
   {
     const SignalsBlocked blocked;
@@ -246,7 +248,7 @@ TEST(Signals, ThreadsStartedWhileBlockedTakeNone) {
   EXPECT_EQ(::sigismember(&after, SIGHUP), 0);
 }
 
-TEST(Signals, DescriptorLimitIsRaisedToTheHardOne) {
+TEST(Signals, RaisesDescriptorLimitToHardLimit) {
   rlimit limit{};
   ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &limit), 0);
   const rlim_t before = limit.rlim_cur;
@@ -274,13 +276,13 @@ class XenProbe : public ::testing::Test {
   XenFiles files_;
 };
 
-TEST_F(XenProbe, AutoWithoutADeviceIsOneClearLine) {
+TEST_F(XenProbe, AutoWithoutDeviceReportsSocketsOnly) {
   const auto found = find_xen(config::XenMode::kAuto, files_);
   EXPECT_FALSE(found.present);
   EXPECT_THAT(found.sentence, HasSubstr("sockets only"));
 }
 
-TEST_F(XenProbe, AutoWithADeviceServesGuests) {
+TEST_F(XenProbe, AutoWithDeviceServesGuests) {
   files_.devices.push_back("/dev/null");
   const auto found = find_xen(config::XenMode::kAuto, files_);
   EXPECT_TRUE(found.present);
@@ -288,7 +290,7 @@ TEST_F(XenProbe, AutoWithADeviceServesGuests) {
   EXPECT_THAT(found.sentence, HasSubstr("/dev/null"));
 }
 
-TEST_F(XenProbe, AutoIsOnWhereThisDomainControlsXen) {
+TEST_F(XenProbe, AutoRequiresXenInControlDomain) {
   const auto required = [this] { return find_xen(config::XenMode::kAuto, files_).required; };
   write("sys/type", "xen\n");
   EXPECT_TRUE(required());
@@ -296,21 +298,21 @@ TEST_F(XenProbe, AutoIsOnWhereThisDomainControlsXen) {
   EXPECT_TRUE(required());
   write("sys/uuid", "6a1f2c9e-9a4b-4a55-8b52-0b8b5d9d3c11\n");
   EXPECT_FALSE(required());
-  // A toolstack may have given dom0 one.
+  // A toolstack may have assigned a UUID to dom0.
   write("capabilities", "control_d\n");
   EXPECT_TRUE(required());
   write("capabilities", "");
   EXPECT_FALSE(required());
 }
 
-// The failed read threw.
-TEST_F(XenProbe, Bug_AUuidThatOpensAndCannotBeReadCountsAsNone) {
+// Regression test: the failed read threw an exception.
+TEST_F(XenProbe, Bug_TreatsUnreadableUuidAsMissing) {
   write("sys/type", "xen\n");
   std::filesystem::create_directory(in("sys/uuid"));
   EXPECT_TRUE(find_xen(config::XenMode::kAuto, files_).required);
 }
 
-TEST_F(XenProbe, OffAndOnDoNotLook) {
+TEST_F(XenProbe, OffAndOnSkipDetection) {
   write("sys/type", "xen\n");
   EXPECT_FALSE(find_xen(config::XenMode::kOff, files_).present);
   files_.hypervisor = "/nowhere";

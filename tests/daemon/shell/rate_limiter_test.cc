@@ -1,4 +1,4 @@
-// The log's rate limit, on a clock of the test's own.
+// Tests for the log rate limiter, using a simulated clock.
 #include "daemon/host/logging/rate_limiter.hh"
 
 #include <gtest/gtest.h>
@@ -12,12 +12,12 @@ RateLimiter::Clock::time_point at(std::chrono::milliseconds time) {
   return RateLimiter::Clock::time_point(1h + time);
 }
 
-TEST(RateLimiter, G6_OneLineInTenSecondsPerKeyAndTheSwallowedAreCounted) {
+TEST(RateLimiter, G6_AllowsOneLinePerKeyInTenSecondsAndCountsSuppressed) {
   RateLimiter limiter;
   EXPECT_EQ(limiter.admit(5, at(0s)), 0U);
   EXPECT_EQ(limiter.admit(5, at(1s)), std::nullopt);
   EXPECT_EQ(limiter.admit(5, at(9999ms)), std::nullopt);
-  EXPECT_EQ(limiter.admit(6, at(9999ms)), 0U);  // another domain has its own
+  EXPECT_EQ(limiter.admit(6, at(9999ms)), 0U);  // each domain has its own limit
   EXPECT_EQ(limiter.admit(5, at(10s)), 2U);
   EXPECT_EQ(limiter.admit(5, at(11s)), std::nullopt);
   EXPECT_EQ(limiter.admit(5, at(20s)), 1U);
@@ -34,18 +34,18 @@ TEST(RateLimiter, BurstIsPerInterval) {
   EXPECT_EQ(limiter.admit(1, at(1s)), std::nullopt);
 }
 
-TEST(RateLimiter, TooManyKeysShareOneBudgetUntilOthersAreIdle) {
+TEST(RateLimiter, ExcessKeysShareOneLimitUntilOthersAreIdle) {
   RateLimiter limiter({.interval = 10s, .burst = 1, .max_keys = 2});
   EXPECT_TRUE(limiter.admit(1, at(0s)));
   EXPECT_TRUE(limiter.admit(2, at(0s)));
   EXPECT_TRUE(limiter.admit(3, at(1s)));
   for (std::uint64_t key = 4; key < 1000; ++key) EXPECT_FALSE(limiter.admit(key, at(2s)));
-  EXPECT_TRUE(limiter.admit(1000, at(20s)));  // 1 and 2 were idle: room again
+  EXPECT_TRUE(limiter.admit(1000, at(20s)));  // idle keys 1 and 2 are evicted
   EXPECT_TRUE(limiter.admit(1001, at(20s)));
   EXPECT_FALSE(limiter.admit(1001, at(21s)));
 }
 
-TEST(RateLimiter, ForgottenKeyStartsAnew) {
+TEST(RateLimiter, RemovingKeyResetsItsLimit) {
   RateLimiter limiter;
   EXPECT_TRUE(limiter.admit(1, at(0s)));
   limiter.forget(1);

@@ -1,8 +1,11 @@
-// The shell of vxenstored without a store: starts as the daemon does, then accepts and closes
-// connections until SIGTERM. TINY_FAIL=<text> fails, TINY_DIE=<signal> dies and TINY_SLOW=<ms>
-// waits before it is ready; TINY_LINGER=1
-// keeps 200 MB to give back at its end, so that dying takes a while; TINY_REPORT=<file> tells what
-// the tests cannot see from outside.
+// vxenstored's start-up code without a store. It starts as the daemon does, then accepts and closes
+// connections until it receives SIGTERM. Tests control it through environment variables:
+//
+// - TINY_FAIL=<text>: fail during start-up with this message.
+// - TINY_DIE=<signal>: raise this signal during start-up.
+// - TINY_SLOW=<ms>: delay readiness by this many milliseconds.
+// - TINY_LINGER=1: allocate 200 MB, so that the process takes a while to exit.
+// - TINY_REPORT=<file>: write out process state that tests cannot observe from outside.
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
@@ -62,7 +65,8 @@ void report() {
   out << "\nend=1\n";
 }
 
-/// Before anybody is told that the daemon serves: who knows may send SIGTERM at once.
+/// Blocks SIGTERM and returns a signalfd for it. Call this before announcing readiness, because
+/// SIGTERM may follow immediately.
 process::Descriptor stop_signals() {
   sigset_t stop;
   ::sigemptyset(&stop);

@@ -1,4 +1,4 @@
-// Starts tiny_daemon with everything it writes in a private directory.
+// Fixture that runs tiny_daemon with all of its files in a temporary directory.
 #pragma once
 
 #include <sys/wait.h>
@@ -29,7 +29,8 @@ class TinyDaemonTest : public ::testing::Test {
   [[nodiscard]] std::string in(const std::string& name) const { return dir_.path() + "/" + name; }
   [[nodiscard]] std::string output() const { return support::contents(in("output")); }
 
-  /// Each start gets an own output file name, so that two instances can be told apart.
+  /// Starts tiny_daemon. Pass a different `output_name` to keep a second instance's output
+  /// separate.
   support::ChildProcess start(const std::vector<std::string>& arguments,
                               std::map<std::string, std::string> env = {},
                               const std::string& output_name = "output") {
@@ -54,7 +55,7 @@ class TinyDaemonTest : public ::testing::Test {
     return daemon;
   }
 
-  /// The exit code of a process that must end by itself; -1 if it does not.
+  /// Waits for `process` and returns its exit code, or -1 on a timeout or if a signal killed it.
   static int exit_code(support::ChildProcess& process) {
     const auto status = process.wait(support::kPatience);
     return status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1;

@@ -1,4 +1,4 @@
-// The trace file: the C daemon's line format, switches, reopening, failing writes.
+// Tests for the trace file: C xenstored's line format, switches, reopening and write errors.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <sys/stat.h>
@@ -20,7 +20,7 @@ using ::testing::HasSubstr;
 
 const void* pointer(std::uintptr_t value) { return reinterpret_cast<const void*>(value); }
 
-/// 2026-11-22 07:16:05 in the zone of the process.
+/// Returns 2026-11-22 07:16:05 in the local time zone.
 std::time_t moment() {
   std::tm local{};
   local.tm_year = 126;
@@ -51,7 +51,7 @@ TEST(TraceFormat, I10_DirectionsOfPartialWrites) {
   EXPECT_EQ(begin(TraceDirection::kOutError), "io: OUT(ERR)");
 }
 
-TEST(TraceFormat, I10_GuestCannotWriteLinesOfItsOwn) {
+TEST(TraceFormat, I10_GuestCannotInjectLines) {
   const std::string line =
       trace_io_line(TraceDirection::kIn, pointer(1), 5, "WRITE",
                     std::string_view("/a\0x\n***\nio: \x1b[2J\xff\0", 19), moment());
@@ -75,7 +75,7 @@ class Trace : public ::testing::Test {
     return support::contents(in(name));
   }
 
-  /// A READ comes from dom0, or another domain.
+  /// Traces a READ request from `domid`.
   void say(std::string_view payload, DomId domid = 0) {
     const protocol::Header header{.type = 2, .req_id = 0, .tx_id = 0, .len = 0};
     trace_.io({.direction = TraceDirection::kIn,
@@ -91,14 +91,14 @@ class Trace : public ::testing::Test {
   TraceFile trace_{dir_.path() + "/logs"};
 };
 
-TEST_F(Trace, IsOffUntilAFileIsNamed) {
+TEST_F(Trace, IsOffUntilFileIsSet) {
   for (const TraceSwitch which : kTraceSwitches) EXPECT_FALSE(trace_.wants(which));
-  trace_.created("watch", pointer(1));  // harmless
+  trace_.created("watch", pointer(1));  // has no effect
   EXPECT_FALSE(trace_.is_open());
   EXPECT_EQ(trace_.lost_lines(), 0U);
 }
 
-TEST_F(Trace, I10_OpensPrivateAppendingWithAMark) {
+TEST_F(Trace, I10_OpensPrivateFileAndAppendsSeparator) {
   { std::ofstream(in("t")) << "old\n"; }
   ASSERT_TRUE(trace_.set_file(in("t")).has_value());
   trace_.created("connection", pointer(0x10));
@@ -130,7 +130,7 @@ TEST_F(Trace, I10_DefaultSwitchesAreObjAndIo) {
 }
 
 TEST_F(Trace, H2_LogTurnsSwitchesOnAndOff) {
-  ASSERT_TRUE(trace_.control("+wrl").has_value());  // also while no file is open
+  ASSERT_TRUE(trace_.control("+wrl").has_value());  // works without an open file
   ASSERT_TRUE(trace_.set_file(in("t")).has_value());
   ASSERT_TRUE(trace_.control("-obj").has_value());
   trace_.created("watch", pointer(1));
@@ -145,7 +145,7 @@ TEST_F(Trace, H2_BadSwitchesAreInvalid) {
   for (const char* bad : {"", "io", "+", "+tea", "-tea", "On", "+io "}) {
     EXPECT_EQ(trace_.control(bad), tl::make_unexpected(Error::kInval)) << bad;
   }
-  EXPECT_EQ(trace_.control("on"), tl::make_unexpected(Error::kInval));  // no file was ever named
+  EXPECT_EQ(trace_.control("on"), tl::make_unexpected(Error::kInval));  // no file has been set
 }
 
 TEST_F(Trace, H2_LogOffClosesAndOnReopens) {
@@ -177,7 +177,7 @@ TEST_F(Trace, I9_ReopenLeavesAClosedTraceClosed) {
   EXPECT_FALSE(trace_.is_open());
 }
 
-TEST_F(Trace, H2_LogfileThatCannotBeOpenedTurnsTracingOffWithItsError) {
+TEST_F(Trace, H2_OpenFailureDisablesTracingAndReturnsError) {
   ASSERT_TRUE(trace_.set_file(in("t")).has_value());
   EXPECT_EQ(trace_.set_file(in("nowhere/t")), tl::make_unexpected(Error::kNoent));
   EXPECT_FALSE(trace_.is_open());
@@ -199,21 +199,21 @@ TEST_F(Trace, FifoWithoutAReaderDoesNotBlock) {
   EXPECT_FALSE(trace_.set_file(in("fifo")).has_value());
 }
 
-TEST_F(Trace, H2_MemreportGoesToTheTraceIfOneIsOpen) {
+TEST_F(Trace, H2_MemreportRequiresOpenTrace) {
   EXPECT_EQ(trace_.append("report\n"), tl::make_unexpected(Error::kInval));
   ASSERT_TRUE(trace_.set_file(in("t")).has_value());
   ASSERT_TRUE(trace_.append("report\n").has_value());
   EXPECT_EQ(content("t"), "\n***\nreport\n");
 }
 
-TEST_F(Trace, OfOneDomain) {
+TEST_F(Trace, FiltersByDomain) {
   ASSERT_TRUE(trace_.set_file(in("t"), {.domid = DomId{5}}).has_value());
   say("/a", 0);
   say("/b", 5);
   EXPECT_EQ(content("t"), "\n***\nio: IN 0x10 (d5) 20261122 07:16:05 READ (/b)\n");
 }
 
-TEST_F(Trace, AFileOfItsSizeMakesRoomForTheNext) {
+TEST_F(Trace, RotatesAtSizeLimit) {
   ASSERT_TRUE(trace_.set_file(in("t"), {.mib = 1}).has_value());
   const std::string large(300'000, 'x');
   for (int i = 0; i < 10; ++i) say(large);
@@ -222,14 +222,14 @@ TEST_F(Trace, AFileOfItsSizeMakesRoomForTheNext) {
   EXPECT_LT(content("t").size(), 1U << 20);
   EXPECT_TRUE(content("t").starts_with("\n***\n"));
   EXPECT_EQ(trace_.lost_lines(), 0U);
-  // So does one that was there before.
+  // An existing file that has reached the limit is rotated too.
   { std::ofstream(in("t")) << std::string(1U << 20, 'y'); }
   ASSERT_TRUE(trace_.control("on").has_value());
   EXPECT_EQ(content("t"), "\n***\n");
   EXPECT_EQ(content("t.old"), std::string(1U << 20, 'y'));
 }
 
-TEST_F(Trace, PacketsHaveNothingButMessages) {
+TEST_F(Trace, PcapngContainsOnlyMessages) {
   ASSERT_TRUE(trace_.set_file(in("t.pcapng")).has_value());
   EXPECT_TRUE(trace_.wants(TraceSwitch::kIo));
   EXPECT_FALSE(trace_.wants(TraceSwitch::kObj));
@@ -239,27 +239,28 @@ TEST_F(Trace, PacketsHaveNothingButMessages) {
   const std::size_t first = content("t.pcapng").size() - empty;
   say("/a");
   const std::size_t second = content("t.pcapng").size() - empty - first;
-  EXPECT_LT(second, first) << "a connection is described once";
+  EXPECT_LT(second, first) << "a connection should be described only once";
   trace_.destroyed("connection", pointer(0x10));
   say("/a");
-  EXPECT_EQ(content("t.pcapng").size() - empty, 2 * first + second) << "it is another one";
+  EXPECT_EQ(content("t.pcapng").size() - empty, 2 * first + second)
+      << "a reused address should count as a new connection";
   EXPECT_TRUE(ends_with_block(content("t.pcapng")));
 }
 
-TEST_F(Trace, PacketsGoOnBehindWholeOnes) {
+TEST_F(Trace, PcapngAppendsOnlyAfterCompleteBlock) {
   ASSERT_TRUE(trace_.set_file(in("t.pcapng")).has_value());
   say("/a");
   const std::string before = content("t.pcapng");
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_EQ(content("t.pcapng"), before + section_block());
-  // A power cut can leave half of one.
+  // A power failure can leave a partial block.
   ASSERT_EQ(::truncate(in("t.pcapng").c_str(), static_cast<off_t>(before.size() - 5)), 0);
   ASSERT_TRUE(trace_.reopen().has_value());
   EXPECT_EQ(content("t.pcapng"), section_block());
   EXPECT_EQ(content("t.pcapng.old"), before.substr(0, before.size() - 5));
 }
 
-TEST_F(Trace, ALongMessageIsCutSoThatWiresharkReadsTheFile) {
+TEST_F(Trace, PcapngTruncatesLongMessageForWireshark) {
   ASSERT_TRUE(trace_.set_file(in("t.pcapng")).has_value());
   say(std::string(protocol::kMaxLongDirectory, 'x'));
   const std::string file = content("t.pcapng");
