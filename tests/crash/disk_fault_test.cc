@@ -35,8 +35,8 @@ using support::zstrings;
 
 constexpr std::uint64_t kMiB = 1U << 20;
 // The promise is "resumes within 2 s after space returns"; on a machine that has time for it, which
-// VXS_BARS=1 says. Each test records what it took (resume_ms).
-const auto kResume = std::getenv("VXS_BARS") != nullptr ? 2s : support::kPatience;
+// VXS_THRESHOLDS=1 says. Each test records what it took (resume_ms).
+const auto kResume = std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kPatience;
 
 class DiskFault : public testing::TestWithParam<std::string> {
  protected:

@@ -41,7 +41,7 @@ using support::zstrings;
 constexpr int kClients = 6;
 constexpr int kRequests = 25;  // at a time
 // The limit is 2 s; a machine with other work may have no time for it.
-const auto kResume = std::getenv("VXS_BARS") != nullptr ? 2s : support::kPatience;
+const auto kResume = std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kPatience;
 
 // A client that writes numbers to a node of its own, and knows which were acknowledged.
 class Writer {

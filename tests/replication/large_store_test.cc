@@ -94,7 +94,7 @@ TEST(LargeStore, ServesSoonAfterTheKeyIsTaken) {
   fmt::print("{} nodes: serving {} ms after the key was taken (median; {} to {})\n",
              domains() * bench::kNodesPerDomain, times[times.size() / 2], times.front(),
              times.back());
-  if (std::getenv("VXS_BARS") != nullptr) {
+  if (std::getenv("VXS_THRESHOLDS") != nullptr) {
     EXPECT_LE(times[times.size() / 2], 1500);
   }
 }

@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { openPage, patienceMs, startBrowser, startDaemon, startServer } from './support.mjs';
 
 const dir = process.env.BARS_DIR; // with state/history.git
-const isLong = process.env.VXS_BARS !== undefined;
+const isLong = process.env.VXS_THRESHOLDS !== undefined;
 const repeats = isLong ? 100 : 3;
 let daemon;
 let server;
