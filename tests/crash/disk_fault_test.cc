@@ -1,6 +1,6 @@
-// Real faults of real file systems: full and read-only disks under the journal and under the
-// history. Nothing acknowledged is lost, reads go on, writes are refused and come back by
-// themselves. Needs root, for mounts that nobody else sees.
+// Tests the daemon with full and read-only file systems under the journal and the history. No
+// acknowledged write may be lost and reads must keep working. Writes are rejected during a journal
+// fault and resume automatically afterwards. Requires root to create private mounts.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -34,9 +34,9 @@ using support::WireClient;
 using support::zstrings;
 
 constexpr std::uint64_t kMiB = 1U << 20;
-// The promise is "resumes within 2 s after space returns"; on a machine that has time for it, which
-// VXS_BARS=1 says. Each test records what it took (resume_ms).
-const auto kResume = std::getenv("VXS_BARS") != nullptr ? 2s : support::kPatience;
+// Writes must resume within 2 s after space is freed. A loaded machine can miss this limit, so it
+// is only enforced with VXS_THRESHOLDS=1. Each test records the measured time as `resume_ms`.
+const auto kResume = std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kPatience;
 
 class DiskFault : public testing::TestWithParam<std::string> {
  protected:
@@ -48,7 +48,8 @@ class DiskFault : public testing::TestWithParam<std::string> {
     cover_.reset();
   }
 
-  // A daemon whose `place` ("journal", "state", "state/history.git") is a little tmpfs.
+  // Starts a daemon with a tmpfs of size `bytes` mounted on `subdir` ("journal", "state" or
+  // "state/history.git").
   void start_on_small(const std::string& place, std::uint64_t bytes,
                       const std::string& durability) {
     VxenstoredOptions options;
@@ -68,7 +69,7 @@ class DiskFault : public testing::TestWithParam<std::string> {
     client_ = std::make_unique<WireClient>(daemon_->socket_path());
   }
 
-  // Writes, and then nothing runs and the journal is as if it had been lost.
+  // Writes some nodes, kills the daemon and deletes the journal, so that only the history remains.
   void leave_the_history_only() {
     for (int i = 0; i < 60; ++i) ASSERT_EQ(write_next(), "");
     ASSERT_NO_FATAL_FAILURE(expect_history_follows());
@@ -79,7 +80,8 @@ class DiskFault : public testing::TestWithParam<std::string> {
     }
   }
 
-  // One write to one of 50 nodes; remembered if it was acknowledged.
+  // Writes one of 50 nodes and records the value if the write is acknowledged. Returns the error
+  // name, or "" on success.
   std::string write_next() {
     ++writes_;
     const std::string path = "/fault/k" + std::to_string(writes_ % 50);
@@ -89,12 +91,12 @@ class DiskFault : public testing::TestWithParam<std::string> {
     return reply.error();
   }
 
-  // Writes until one is refused.
+  // Writes until a request is rejected, and returns the error name.
   std::string write_until_refused(int most = 40'000) {
     for (int i = 0; i < most; ++i) {
       if (auto error = write_next(); !error.empty()) return error;
     }
-    return "never refused";
+    return "no write was rejected";
   }
 
   void expect_acknowledged_is_there() {
@@ -126,7 +128,7 @@ class DiskFault : public testing::TestWithParam<std::string> {
     EXPECT_EQ(compare_with_history(daemon_->history_dir(), dump_store(*client_)), "");
   }
 
-  // Waits: a state shows before the sentence about it is written.
+  // Waits for `text` to appear in the log. A state change is visible before its message is logged.
   bool said(const std::string& what) const {
     return support::eventually([&] { return daemon_->output().find(what) != std::string::npos; });
   }
@@ -139,7 +141,7 @@ class DiskFault : public testing::TestWithParam<std::string> {
   std::uint64_t writes_ = 0;
 };
 
-TEST_P(DiskFault, JournalDiskFull_EnospcReadsGoOnResumesNothingLost) {
+TEST_P(DiskFault, JournalDiskFull_RejectsWritesThenResumesWithoutLoss) {
   start_on_small("journal", 40 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   mount_->fill();
@@ -160,7 +162,7 @@ TEST_P(DiskFault, JournalDiskFull_EnospcReadsGoOnResumesNothingLost) {
   expect_history_follows();
 }
 
-TEST_P(DiskFault, JournalDiskFull_KilledMeanwhile_StartsAndServesReadsOnTheFullDisk) {
+TEST_P(DiskFault, JournalDiskFull_RestartsAfterKillAndServesReads) {
   start_on_small("journal", 40 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   mount_->fill();
@@ -168,7 +170,8 @@ TEST_P(DiskFault, JournalDiskFull_KilledMeanwhile_StartsAndServesReadsOnTheFullD
   const auto before = dump_store(*client_);
   client_.reset();
   daemon_->kill9();
-  mount_->fill();  // what recovery may have won by cutting its segments is taken again below
+  // Recovery may free space by truncating segments, so the disk is filled again afterwards.
+  mount_->fill();
   restart();
   EXPECT_EQ(difference(before, dump_store(*client_)), "");
   mount_->fill();
@@ -181,8 +184,9 @@ TEST_P(DiskFault, JournalDiskFull_KilledMeanwhile_StartsAndServesReadsOnTheFullD
   expect_history_follows();
 }
 
-// Bug: the start and the initial tree were recorded at that moment or never.
-TEST_P(DiskFault, Bug_JournalDiskFullAtTheVeryFirstStart_TheInitialTreeComesWithTheRoom) {
+// Regression test: if the start record and the initial tree could not be written during start-up,
+// they were never written.
+TEST_P(DiskFault, Bug_JournalDiskFullAtFirstStart_CreatesInitialTreeOnceSpaceIsFreed) {
   start_on_small("journal", 40 * kMiB, GetParam());
   client_.reset();
   daemon_->kill9();
@@ -204,7 +208,7 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtTheVeryFirstStart_TheInitialTreeComesWith
   ASSERT_NO_FATAL_FAILURE(expect_history_follows());
   const std::string log = git(daemon_->history_dir(), "log --reverse --format=%s main").out;
   EXPECT_EQ(log.substr(0, log.find('\n')), "daemon: create initial tree") << log;
-  // The start before it: else the next one does not know that there was one.
+  // The start record must have been written too, or the next daemon would not count this start.
   const std::string starts = status_value(*client_, "restarts");
   restart();
   EXPECT_EQ(status_value(*client_, "restarts"), std::to_string(std::stoi(starts) + 1));
@@ -212,8 +216,9 @@ TEST_P(DiskFault, Bug_JournalDiskFullAtTheVeryFirstStart_TheInitialTreeComesWith
   expect_acknowledged_is_there();
 }
 
-// Bug: the start failed, since the state of the history was to be written first.
-TEST_P(DiskFault, Bug_JournalDiskFull_AStartFromTheHistoryServesReads) {
+// Regression test: start-up failed because the state restored from the history had to be written to
+// disk first.
+TEST_P(DiskFault, Bug_JournalDiskFull_ServesReadsAfterRestoreFromHistory) {
   start_on_small("journal", 40 * kMiB, GetParam());
   ASSERT_NO_FATAL_FAILURE(leave_the_history_only());
   mount_->fill();
@@ -223,7 +228,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AStartFromTheHistoryServesReads) {
   EXPECT_EQ(write_next(), "ENOSPC");
   EXPECT_EQ(status_value(*client_, "journal"), "failing");
   mount_->empty();
-  expect_writes_resume();  // the next start finds the checkpoint, which lies on another disk
+  expect_writes_resume();  // The next start finds the checkpoint, which is on another file system.
   restart();
   expect_acknowledged_is_there();
   EXPECT_EQ(write_next(), "");
@@ -232,8 +237,9 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AStartFromTheHistoryServesReads) {
   expect_history_follows();
 }
 
-// Bug: the start failed, since the state was to be written with numbers above the history's first.
-TEST_P(DiskFault, Bug_JournalDiskFull_AHistoryOfAnotherTimeIsLeftAloneAndTheStateServed) {
+// Regression test: start-up failed because the state first had to be rewritten with sequence
+// numbers above those of the stale history.
+TEST_P(DiskFault, Bug_JournalDiskFull_ServesCurrentStateDespiteStaleHistory) {
   start_on_small("journal", 40 * kMiB, GetParam());
   ASSERT_NO_FATAL_FAILURE(leave_the_history_only());
   acknowledged_.clear();
@@ -242,7 +248,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AHistoryOfAnotherTimeIsLeftAloneAndTheStat
   restart();
   for (int i = 0; i < 5; ++i) ASSERT_EQ(write_next(), "");
   daemon_->options().args = args;
-  // Not mount_->fill(): recovery cuts its segments, and so makes room.
+  // mount_->fill() would not work here, because recovery frees space by truncating segments.
   const std::string page = daemon_->dir() + "/failing-disk";
   const auto fail_with = [&page](DiskFaultKind kind) {
     const std::array<std::uint32_t, 4> words{static_cast<std::uint32_t>(kind)};
@@ -263,7 +269,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AHistoryOfAnotherTimeIsLeftAloneAndTheStat
     EXPECT_EQ(dump_store(*client_).count("/fault/k20"), acknowledged_.count("/fault/k20"));
     expect_acknowledged_is_there();
     EXPECT_NE(status_value(*client_, "history"), "unavailable")
-        << "the checkpoint lies on another disk";
+        << "the checkpoint is on another file system, so the history must be available";
     fail_with(DiskFaultKind::kNone);
     expect_writes_resume();
   }
@@ -271,7 +277,7 @@ TEST_P(DiskFault, Bug_JournalDiskFull_AHistoryOfAnotherTimeIsLeftAloneAndTheStat
   expect_history_follows();
 }
 
-TEST_P(DiskFault, JournalDirectoryReadOnly_EioOnceTheSegmentIsFull_Resumes) {
+TEST_P(DiskFault, JournalDirectoryReadOnly_ReturnsEioWhenSegmentIsFullThenResumes) {
   start_on_small("journal", 100 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   cover_ = std::make_unique<ReadOnlyCover>(daemon_->journal_dir());
@@ -285,7 +291,7 @@ TEST_P(DiskFault, JournalDirectoryReadOnly_EioOnceTheSegmentIsFull_Resumes) {
   expect_history_follows();
 }
 
-TEST_P(DiskFault, JournalReadOnlyAtTheStart_ReadsAreServed_WritesResumeAfterRemount) {
+TEST_P(DiskFault, JournalReadOnlyAtStart_ServesReadsAndResumesWritesAfterRemount) {
   start_on_small("journal", 60 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   const auto before = dump_store(*client_);
@@ -308,7 +314,7 @@ INSTANTIATE_TEST_SUITE_P(Durability, DiskFault, testing::Values("process", "disk
 
 class HistoryFault : public DiskFault {};
 
-TEST_P(HistoryFault, HistoryDiskFull_TheStoreGoesOnAndHistoryContinues) {
+TEST_P(HistoryFault, HistoryDiskFull_KeepsServingAndHistoryResumes) {
   start_on_small("state/history.git", 4 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   expect_history_follows();
@@ -319,7 +325,7 @@ TEST_P(HistoryFault, HistoryDiskFull_TheStoreGoesOnAndHistoryContinues) {
     return status_value(*client_, "history") == "suspended";
   })) << daemon_->output();
   EXPECT_TRUE(said("history suspended")) << daemon_->output();
-  // More than fits beside what is there.
+  // Write more data than the file system has space for.
   for (int i = 0; i < 2500; ++i) ASSERT_EQ(write_next(), "");
   expect_acknowledged_is_there();
 
@@ -331,7 +337,7 @@ TEST_P(HistoryFault, HistoryDiskFull_TheStoreGoesOnAndHistoryContinues) {
   expect_history_follows();
 }
 
-TEST_P(HistoryFault, HistoryReadOnly_TheStoreGoesOnAndHistoryContinues) {
+TEST_P(HistoryFault, HistoryReadOnly_KeepsServingAndHistoryResumes) {
   start_on_small("state/history.git", 16 * kMiB, GetParam());
   ASSERT_EQ(write_next(), "");
   expect_history_follows();
@@ -342,7 +348,7 @@ TEST_P(HistoryFault, HistoryReadOnly_TheStoreGoesOnAndHistoryContinues) {
     return status_value(*client_, "history") == "failing";
   })) << daemon_->output();
   expect_acknowledged_is_there();
-  // A start finds it so, and serves.
+  // The daemon must also start and serve requests while the history is read-only.
   restart();
   expect_acknowledged_is_there();
   ASSERT_EQ(write_next(), "");
@@ -351,9 +357,10 @@ TEST_P(HistoryFault, HistoryReadOnly_TheStoreGoesOnAndHistoryContinues) {
   EXPECT_TRUE(history_commits(daemon_->history_dir()).contains(head));
 }
 
-// A checkpoint gives up what a broken history does not take; with a small budget too few records
-// were left to be worth one, and no more were taken.
-TEST_P(HistoryFault, Bug_AFullBudgetIsFreedHoweverSmallItIs) {
+// Regression test: a checkpoint discards the records that a broken history cannot consume. With a
+// small journal limit, too few records accumulated to trigger a checkpoint, so writes were rejected
+// indefinitely.
+TEST_P(HistoryFault, Bug_FreesFullJournalEvenWithSmallSizeLimit) {
   const support::TempDir place("/dev/shm");
   const std::string config = place.path() + "/vxenstored.toml";
   std::ofstream(config) << "journal-max-size = '4M'\n";
@@ -364,8 +371,8 @@ TEST_P(HistoryFault, Bug_AFullBudgetIsFreedHoweverSmallItIs) {
   expect_history_follows();
   const std::string packs = daemon_->history_dir() + "/objects/pack";
   fs::rename(packs, packs + ".lost");
-  // Two daemons fill half of the budget, so that neither has enough records for a checkpoint that
-  // would free it too early.
+  // Fill half of the journal in two separate runs, so that neither daemon has enough records to
+  // trigger a checkpoint, which would free the space too early.
   for (int life = 0; life < 2; ++life) {
     for (int i = 0; i < 300; ++i) ASSERT_EQ(write_next(), "");
     client_.reset();

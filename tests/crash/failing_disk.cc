@@ -1,5 +1,6 @@
-// Preloaded into the daemon by kept_disk_test: its journal lies on a disk that fails and tears, and
-// that may be the last it sees. Files are told by their names: those below a directory "journal".
+// LD_PRELOAD library that makes the daemon's journal I/O fail, tears its writes, or kills the
+// daemon in the middle of a call. It only affects files under a directory named "journal". See
+// failing_disk.hh.
 #include "tests/crash/failing_disk.hh"
 
 #include <dlfcn.h>
@@ -18,7 +19,7 @@ namespace {
 using vxs::test::DiskFaultKind;
 using vxs::test::FailingDisk;
 
-/// Where records begin in a segment.
+/// Offset of the first record in a segment.
 constexpr off_t kHeaderBytes = 4096;
 
 FailingDisk* disk() {
@@ -42,7 +43,8 @@ bool in_journal(int fd) {
                          std::string_view::npos;
 }
 
-/// What a call has to do now, if it is of one of these kinds.
+/// Returns the fault to inject into this call, or kNone. `kinds` lists the faults that apply to the
+/// intercepted function.
 DiskFaultKind due(int fd, std::initializer_list<DiskFaultKind> kinds) {
   FailingDisk* const page = disk();
   if (page == nullptr) return DiskFaultKind::kNone;

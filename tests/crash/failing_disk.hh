@@ -1,5 +1,5 @@
-// What the preloaded library failing_disk.so does to the files of a journal, and when: a page that
-// a test and the daemon share (FAILING_DISK names its file).
+// Control block for libfailing_disk.so, a preloaded library that injects faults into journal I/O.
+// The test and the daemon both map the file named by the FAILING_DISK environment variable.
 #pragma once
 
 #include <atomic>
@@ -9,15 +9,15 @@ namespace vxs::test {
 
 enum class DiskFaultKind : std::uint32_t {
   kNone,
-  // From the call on that is due, until it is changed:
-  kNoSpace,     // writes and reservations: ENOSPC
-  kWriteFails,  // writes: EIO
-  kBatchFails,  // writes of records: EIO. A segment for them can be made.
-  kTornWrite,   // writes: half of the bytes, then EIO
-  kSyncFails,   // fdatasync: EIO
-  kSyncHangs,   // fdatasync: does not return as long
-  // The process dies, and what comes after it meets `next`:
-  kDieInWrite,  // half of the bytes were written
+  // These faults persist from the first affected call until the test changes `kind`.
+  kNoSpace,     // pwrite() and posix_fallocate() fail with ENOSPC.
+  kWriteFails,  // pwrite() fails with EIO.
+  kBatchFails,  // Record writes fail with EIO, but segment headers can be written.
+  kTornWrite,   // pwrite() writes half of the data, then fails with EIO.
+  kSyncFails,   // fdatasync() fails with EIO.
+  kSyncHangs,   // fdatasync() blocks until the fault is cleared.
+  // These faults kill the process and replace `kind` with `next`.
+  kDieInWrite,  // Killed after writing half of the data.
   kDieAfterWrite,
   kDieBeforeSync,
   kDieAfterSync,
@@ -25,9 +25,9 @@ enum class DiskFaultKind : std::uint32_t {
 
 struct FailingDisk {
   std::atomic<DiskFaultKind> kind;
-  std::atomic<DiskFaultKind> next;
-  std::atomic<std::int32_t> calls_left;  // of the kind that it strikes
-  std::atomic<std::uint32_t> struck;
+  std::atomic<DiskFaultKind> next;       // Becomes `kind` when a fault kills the process.
+  std::atomic<std::int32_t> calls_left;  // Matching calls to let through before the fault starts.
+  std::atomic<std::uint32_t> struck;     // Number of faults injected.
 };
 
 }  // namespace vxs::test

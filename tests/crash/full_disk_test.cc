@@ -1,6 +1,6 @@
-// History grows, and the disk belongs to others too: a flood fills a small file system as far as
-// history may, and no program beside it ever meets a full disk. Needs root, for a mount that nobody
-// else sees.
+// Tests that the history leaves free space for other programs. A write flood grows the history to
+// its limit on a small file system, and another writer on that file system must never get ENOSPC.
+// Requires root to create a private mount.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -35,9 +35,9 @@ using support::WireClient;
 using support::zstrings;
 
 constexpr std::uint64_t kMiB = 1U << 20;
-constexpr auto kPatience = 5min;  // with a flood, which a busy machine is slow to write
+constexpr auto kPatience = 5min;  // A loaded machine needs a long time to write the flood.
 
-/// Another program on the same file system, which writes a small file again and again.
+/// Simulates another program on the same file system by repeatedly writing small files.
 class Neighbour {
  public:
   explicit Neighbour(std::string directory) : directory_(std::move(directory)) {
@@ -74,25 +74,25 @@ class Neighbour {
   std::thread thread_;
 };
 
-/// Values that nothing compresses, as dom0, whom no share limits.
+/// Writes incompressible values as dom0, which is exempt from the history quota.
 class Flood {
  public:
-  /// How long it took to be answered.
+  /// Writes one value and returns the latency of the request.
   Clock::duration write(WireClient& client) {
     std::string value(2000, '\0');
     for (char& byte : value) byte = static_cast<char>(random_());
     const std::string path = "/flood/k" + std::to_string(++writes_ % 380);
     auto began = Clock::now();
     const std::string error = client.call(support::kWrite, zstrings({path}) + value).error();
-    // The journal is full while a slow disk takes no checkpoint. What was kept for history would
-    // fill it for good.
+    // The journal can fill up temporarily while a slow disk delays a checkpoint, so retry. If it
+    // were full of records retained for the history, the error would persist.
     if (error == "ENOSPC" && support::eventually([&] {
           began = Clock::now();
           return !client.call(support::kWrite, zstrings({path}) + value).is_error();
         })) {
       return Clock::now() - began;
     }
-    if (!error.empty()) throw std::runtime_error("a write was refused: " + error);
+    if (!error.empty()) throw std::runtime_error("write rejected: " + error);
     return Clock::now() - began;
   }
 
@@ -106,7 +106,7 @@ class FullDisk : public testing::TestWithParam<std::string> {
   static void SetUpTestSuite() { leave_mount_namespace(); }
 
   FullDisk() : mount_(place_.path() + "/disk", 128 * kMiB) {
-    // Which goes when somebody makes room.
+    // The test deletes this ballast later to simulate an administrator freeing space.
     mount_.fill(80 * kMiB);
     daemon_ = std::make_unique<VxenstoredProcess>(support::VxenstoredOptions{
         .args = {"--durability", GetParam()}, .parent_dir = place_.path() + "/disk"});
@@ -115,7 +115,7 @@ class FullDisk : public testing::TestWithParam<std::string> {
   ~FullDisk() override { daemon_->kill9(); }
 
   Clock::duration write() { return flood_.write(*client_); }
-  /// The slowest but one of a hundred.
+  /// Performs 100 writes and returns the second-highest latency.
   Clock::duration slow_write() {
     std::vector<Clock::duration> took(100);
     for (auto& one : took) one = write();
@@ -140,7 +140,7 @@ class FullDisk : public testing::TestWithParam<std::string> {
   Flood flood_;
 };
 
-TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
+TEST_P(FullDisk, FloodLeavesFreeSpaceAndHistoryResumesWhenSpaceIsFreed) {
   Neighbour neighbour(place_.path() + "/disk/neighbour");
   const auto until = Clock::now() + kPatience;
   const auto alone = slow_write();
@@ -148,10 +148,11 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
     ASSERT_LT(Clock::now(), until) << daemon_->output();
     for (int i = 0; i < 500; ++i) (void)write();
   }
-  // Below the floor: nothing waits for history, however much is written, and the journal's budget,
-  // a quarter of the file system, is used up by nothing that is kept for it. If history lagged, the
-  // journal kept much for it: when that goes there is room, and history goes on for a while. So
-  // the writes are repeated until history has rested from their first to their last.
+  // Free space is now below the minimum. Writes must not wait for the history, and records retained
+  // for it must not exhaust the journal limit (a quarter of the file system).
+  //
+  // If the history was lagging, dropping its backlog from the journal frees enough space for it to
+  // resume briefly. Repeat the writes until the history stays suspended for a whole round.
   std::string head;
   std::string head_after;
   auto slowest = slow_write();
@@ -165,7 +166,7 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
     rested = rested && history() == "suspended" && times_said(kGoesOn) == goes_on;
   }
   EXPECT_LT(slowest, 10 * alone + 2ms);
-  EXPECT_EQ(head_after, head) << "history was written";
+  EXPECT_EQ(head_after, head) << "the history advanced while it was suspended";
 
   mount_.empty();
   while (history() != "ok" ||
@@ -174,10 +175,11 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
     std::this_thread::sleep_for(50ms);
   }
   neighbour.end();
-  EXPECT_EQ(neighbour.refused(), 0) << "of " << neighbour.written();
+  EXPECT_EQ(neighbour.refused(), 0) << "successful writes: " << neighbour.written();
   EXPECT_GT(neighbour.written(), 10);
 
-  // Each gap tells why. The journal keeps records for a history that lags only for so long.
+  // Each gap commit states its reason. The second reason can occur because the journal retains
+  // records for a lagging history only up to a limit.
   const auto subjects =
       git(daemon_->history_dir(),
           "log --format=%s main --glob=refs/epochs/* --not --branches=rollup/1[m] " + head);
@@ -192,7 +194,7 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
   EXPECT_EQ(full, 1) << subjects.out;
   EXPECT_EQ(fsck(daemon_->history_dir()), "");
   EXPECT_EQ(compare_with_history(daemon_->history_dir(), dump_store(*client_)), "");
-  // Each time that history stops it says so once, and once that it goes on.
+  // Each suspension and each resumption is logged exactly once.
   std::string log = daemon_->output();
   ASSERT_NE(log.find(kGoesOn), std::string::npos) << log;
   for (std::size_t end = log.find(kGoesOn); end != std::string::npos; end = log.find(kGoesOn)) {
@@ -209,8 +211,8 @@ TEST_P(FullDisk, AFloodLeavesRoomForOthersAndHistoryGoesOnWhenThereIsMore) {
 INSTANTIATE_TEST_SUITE_P(Durability, FullDisk, testing::Values("process", "disk"),
                          [](const auto& info) { return info.param; });
 
-// Guests decide how much there is to be traced.
-TEST(FullTraceDisk, ATraceLeavesRoomForOthersToo) {
+// Guests control the volume of trace output, so the trace must leave free space too.
+TEST(FullTraceDisk, TraceLeavesFreeSpace) {
   leave_mount_namespace();
   const support::TempDir place;
   const SmallMount mount(place.path() + "/disk", 40 * kMiB);
@@ -227,7 +229,7 @@ TEST(FullTraceDisk, ATraceLeavesRoomForOthersToo) {
   }
   for (int i = 0; i < 5'000; ++i) (void)flood.write(client);
   neighbour.end();
-  EXPECT_EQ(neighbour.refused(), 0) << "of " << neighbour.written();
+  EXPECT_EQ(neighbour.refused(), 0) << "successful writes: " << neighbour.written();
 }
 
 }  // namespace

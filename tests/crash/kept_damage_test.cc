@@ -1,5 +1,5 @@
-// What a dying daemon scribbled over in the session area, or what another version laid out
-// otherwise: whose slot is lost is closed, and not taken for somebody new.
+// Tests recovery from a session area that a crashing daemon corrupted, or that has the layout of
+// another version. A connection whose slot is lost must be closed, not treated as a new client.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 
@@ -23,18 +23,19 @@ using daemon::test::RawArea;
 using support::WireClient;
 using support::zstrings;
 
-/// A client in the middle of a WRITE whose value, read as the beginning of a stream, is a request.
+/// Sets up a client that is partway through sending a WRITE. The unsent value is itself a valid
+/// request, which a daemon that lost its position in the stream would execute.
 class KeptDamage : public testing::Test {
  protected:
   void SetUp() override {
     ASSERT_EQ(bystander_.call(support::kWrite, zstrings({"/a"}) + "kept").error(), "");
     ASSERT_EQ(victim_.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
     begin_write(victim_);
-    // All of it is received when another client, who asked later, is answered.
+    // The reply to this later request shows that the daemon has read the partial WRITE.
     ASSERT_EQ(bystander_.call(support::kWrite, zstrings({"/a"}) + "again").error(), "");
   }
   void TearDown() override {
-    if (HasFailure()) std::printf("the daemons said:\n%s\n", supervised_.output().c_str());
+    if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
   }
 
   static std::string inner() {
@@ -48,22 +49,22 @@ class KeptDamage : public testing::Test {
   static void end_write(WireClient& client) {
     try {
       client.send_bytes(inner());
-    } catch (const support::WireError&) {  // closed already
+    } catch (const support::WireError&) {  // The daemon has already closed the connection.
     }
   }
 
-  /// Changes the area that the supervisor keeps, while there is no daemon.
+  /// Kills the daemon and applies `change` to the session area held by the supervisor.
   void damage(const std::function<void(const RawArea&)>& change) {
     supervised_.hold_down();
     const process::Descriptor fd = area();
-    ASSERT_TRUE(fd) << "the supervisor keeps no session area";
+    ASSERT_TRUE(fd) << "the supervisor has no session area";
     change(RawArea(fd.get()));
   }
   [[nodiscard]] process::Descriptor area() const {
     const std::string file = support::session_area_of(supervised_.pid());
     return process::Descriptor(::open(file.c_str(), O_RDWR | O_CLOEXEC));
   }
-  /// The slot of the client that came last.
+  /// Returns the slot of the most recently connected client.
   static Control& newest(const RawArea& area) {
     Control* found = nullptr;
     for (std::uint32_t index = 0; index < area.header().slots; ++index) {
@@ -79,8 +80,9 @@ class KeptDamage : public testing::Test {
   WireClient victim_{supervised_.socket_path()};
 };
 
-// Both were taken for new clients, and the rest of what they had asked for new requests.
-TEST_F(KeptDamage, Bug_AClientWhoseSlotIsDamagedIsClosedAndOthersGoOn) {
+// Regression test (also the next one): the connection was treated as a new client, and the rest of
+// its partial request was parsed as a new request.
+TEST_F(KeptDamage, Bug_ClosesOnlyClientWithDamagedSlot) {
   damage([](const RawArea& area) { newest(area).selector = 7; });
   end_write(victim_);
   supervised_.go_on();
@@ -90,7 +92,7 @@ TEST_F(KeptDamage, Bug_AClientWhoseSlotIsDamagedIsClosedAndOthersGoOn) {
   EXPECT_EQ(bystander_.call(support::kRead, zstrings({"/value"})).error(), "ENOENT");
 }
 
-TEST_F(KeptDamage, Bug_AllAreClosedWhenTheAreaIsOfAnotherLayoutAndWhoComesMeanwhileIsServed) {
+TEST_F(KeptDamage, Bug_LayoutMismatchClosesExistingClientsAndServesNewOnes) {
   damage([](const RawArea& area) { ++area.header().version; });
   end_write(victim_);
   WireClient later(supervised_.socket_path());
@@ -100,7 +102,7 @@ TEST_F(KeptDamage, Bug_AllAreClosedWhenTheAreaIsOfAnotherLayoutAndWhoComesMeanwh
   EXPECT_EQ(later.call(support::kRead, zstrings({"/a"})).payload, "again");
   EXPECT_EQ(later.call(support::kRead, zstrings({"/evil"})).error(), "ENOENT");
   EXPECT_EQ(later.call(support::kRead, zstrings({"/value"})).error(), "ENOENT");
-  // Kept like any other.
+  // The new connection is preserved like any other.
   supervised_.kill_daemon();
   EXPECT_EQ(later.call(support::kRead, zstrings({"/a"})).payload, "again");
 }

@@ -1,6 +1,6 @@
-// A disk that is full, fails and tears writes while the daemon is killed on it, seen by clients
-// whose connections stay: each request has one answer, what was acknowledged is there, what was
-// refused is not, and they go on when the disk does.
+// Tests preserved connections when daemon crashes coincide with a full disk, I/O errors or torn
+// writes. Each request must get exactly one reply, acknowledged writes must persist, rejected
+// writes must have no effect, and writes must resume when the disk recovers.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -24,7 +24,7 @@
 #include "tests/support/supervised_daemon.hh"
 #include "tests/support/wire_client.hh"
 
-// Preloading a library into an instrumented program changes what it finds of its own.
+// LD_PRELOAD interferes with the sanitizers' interceptors.
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
 
 namespace vxs::test {
@@ -39,11 +39,12 @@ using support::WireClient;
 using support::zstrings;
 
 constexpr int kClients = 6;
-constexpr int kRequests = 25;  // at a time
-// The limit is 2 s; a machine with other work may have no time for it.
-const auto kResume = std::getenv("VXS_BARS") != nullptr ? 2s : support::kPatience;
+constexpr int kRequests = 25;  // Per client and batch.
+// Writes must resume within 2 s. A loaded machine can miss this limit, so it is only enforced with
+// VXS_THRESHOLDS=1.
+const auto kResume = std::getenv("VXS_THRESHOLDS") != nullptr ? 2s : support::kPatience;
 
-// A client that writes numbers to a node of its own, and knows which were acknowledged.
+// A client that writes increasing numbers to its own node and tracks the last acknowledged one.
 class Writer {
  public:
   Writer(const std::string& socket, int number)
@@ -58,7 +59,7 @@ class Writer {
                     .payload = zstrings({path_}) + std::to_string(sent_)});
     }
   }
-  // One answer for each, in order.
+  // Receives all outstanding replies and checks that they arrive once each and in order.
   void receive() {
     while (answered_ < sent_) {
       const Frame reply = client_.reply();
@@ -91,8 +92,7 @@ class KeptDisk : public testing::TestWithParam<const char*> {
  protected:
   static void SetUpTestSuite() { leave_mount_namespace(); }
   void TearDown() override {
-    if (HasFailure() && process_)
-      std::printf("the daemons said:\n%s\n", process_->output().c_str());
+    if (HasFailure() && process_) std::printf("daemon output:\n%s\n", process_->output().c_str());
     writers_.clear();
     if (process_) process_->end(support::kPatience);
     mount_.reset();
@@ -118,12 +118,12 @@ class KeptDisk : public testing::TestWithParam<const char*> {
     for (const auto& writer : writers_) sum += writer->refused();
     return sum;
   }
-  // From the moment the disk is well again, which is now.
+  // Checks that every client can write again in time. Call this as soon as the fault is cleared.
   void expect_they_go_on() {
     const auto begin = Clock::now();
     for (auto& writer : writers_) {
       do {
-        ASSERT_LT(Clock::now() - begin, kResume) << "writes are not accepted again";
+        ASSERT_LT(Clock::now() - begin, kResume) << "writes did not resume";
         writer->send(1);
         ASSERT_NO_FATAL_FAILURE(writer->receive());
         if (!writer->last_was_acknowledged()) std::this_thread::sleep_for(20ms);
@@ -138,21 +138,22 @@ class KeptDisk : public testing::TestWithParam<const char*> {
   std::unique_ptr<SupervisedDaemon> process_;
   std::unique_ptr<SmallMount> mount_;
   std::vector<std::unique_ptr<Writer>> writers_;
-  long longest_resume_ = 0;  // ms
+  long longest_resume_ = 0;
 };
 
-TEST_P(KeptDisk, AFullDiskUnderTheJournalDuringKills_RefusesAndGoesOn) {
+TEST_P(KeptDisk, FullJournalDiskWithKills_RejectsWritesThenResumes) {
   process_ = std::make_unique<SupervisedDaemon>(options());
   ASSERT_TRUE(process_->terminate(support::kPatience).has_value());
   std::filesystem::remove_all(process_->journal_dir());
   std::filesystem::remove_all(process_->state_dir());
-  // Room for all that is written: a checkpoint cannot be had meanwhile.
+  // Large enough for all writes of the test, because no checkpoint can be written while the disk is
+  // full.
   mount_ = std::make_unique<SmallMount>(process_->journal_dir(), 160U << 20);
   process_->restart();
   connect();
   for (int round = 0; round < 2; ++round) {
     mount_->fill();
-    // What is reserved already takes some writes; a value of 3,000 bytes each fills it soon.
+    // Writes succeed until the preallocated space is used up. Large values exhaust it quickly.
     WireClient filler(process_->socket_path());
     std::string error;
     for (int i = 0; i < 20'000 && error.empty(); ++i) {
@@ -165,7 +166,7 @@ TEST_P(KeptDisk, AFullDiskUnderTheJournalDuringKills_RefusesAndGoesOn) {
     EXPECT_GT(refused(), before);
     send_all(kRequests);
     (void)process_->strike_daemon();
-    mount_->fill();  // what recovery won by cutting its segments may be taken again
+    mount_->fill();  // Reclaim any space that recovery freed by truncating segments.
     send_all(kRequests);
     receive_all();
     mount_->empty();
@@ -177,7 +178,7 @@ TEST_P(KeptDisk, AFullDiskUnderTheJournalDuringKills_RefusesAndGoesOn) {
   EXPECT_EQ(status_value(writers_.front()->client(), "journal"), "ok");
 }
 
-// --- a disk that fails and tears -----------------------------------------------
+// --- I/O errors and torn writes ---
 
 class FailingDiskTest : public KeptDisk {
  protected:
@@ -196,7 +197,7 @@ class FailingDiskTest : public KeptDisk {
     connect();
   }
   [[nodiscard]] VxenstoredOptions on_the_disk() const {
-    VxenstoredOptions how = options();  // below /tmp: a disk
+    VxenstoredOptions how = options();  // Uses /tmp, which is on a disk rather than a tmpfs.
     how.env["LD_PRELOAD"] =
         support::required_env("VXS_BUILD_DIR") + "/tests/crash/libfailing_disk.so";
     how.env["FAILING_DISK"] = page_file_;
@@ -208,12 +209,13 @@ class FailingDiskTest : public KeptDisk {
     if (disk_ != nullptr) ::munmap(disk_, sizeof(FailingDisk));
   }
   [[nodiscard]] virtual std::vector<std::string> of_supervisor() const { return {}; }
-  // What fails under records that a journal of this policy has taken already.
+  // Returns a fault that occurs after the journal has accepted a record, for the durability level
+  // under test.
   [[nodiscard]] static DiskFaultKind fails_late() {
     return GetParam() == std::string("disk") ? DiskFaultKind::kSyncFails
                                              : DiskFaultKind::kWriteFails;
   }
-  // How many daemons ended since their journal lost records.
+  // Returns the number of restarts caused by the journal losing unacknowledged records.
   [[nodiscard]] int ends() const {
     const std::string said = process_->output();
     int count = 0;
@@ -228,7 +230,8 @@ class FailingDiskTest : public KeptDisk {
     disk_->next = next;
     disk_->kind = kind;
   }
-  // Load, a fault at some call, more load; a kill on top of it if the fault itself kills nobody.
+  // Injects a fault at a random call under load, then clears it and checks the result. If `kill` is
+  // set, the daemon is also killed while the fault is active.
   void suffer(DiskFaultKind kind, DiskFaultKind next, bool kill) {
     SCOPED_TRACE("fault " + std::to_string(static_cast<int>(kind)) + ", then " +
                  std::to_string(static_cast<int>(next)));
@@ -256,7 +259,7 @@ class FailingDiskTest : public KeptDisk {
   std::uint32_t struck_ = 0;
 };
 
-TEST_P(FailingDiskTest, DeathInAWriteOrASyncLosesNothingAndAnswersOnce) {
+TEST_P(FailingDiskTest, CrashDuringWriteOrSyncLosesNothingAndRepliesOnce) {
   for (int round = 0; round < 2; ++round) {
     for (const auto kind : {DiskFaultKind::kDieInWrite, DiskFaultKind::kDieAfterWrite,
                             DiskFaultKind::kDieBeforeSync, DiskFaultKind::kDieAfterSync}) {
@@ -264,10 +267,10 @@ TEST_P(FailingDiskTest, DeathInAWriteOrASyncLosesNothingAndAnswersOnce) {
     }
   }
   EXPECT_GT(struck_, 0U);
-  EXPECT_EQ(refused(), 0U) << "a disk that is well again refuses nothing";
+  EXPECT_EQ(refused(), 0U) << "no write may be rejected once the fault is cleared";
 }
 
-TEST_P(FailingDiskTest, AFaultDuringAKillIsToldAndNoMore) {
+TEST_P(FailingDiskTest, FaultDuringKillOnlyCausesErrorReplies) {
   for (const auto kind : {DiskFaultKind::kNoSpace, DiskFaultKind::kWriteFails,
                           DiskFaultKind::kTornWrite, DiskFaultKind::kSyncFails}) {
     ASSERT_NO_FATAL_FAILURE(suffer(kind, kind, true));
@@ -276,7 +279,7 @@ TEST_P(FailingDiskTest, AFaultDuringAKillIsToldAndNoMore) {
   EXPECT_GT(refused(), 0U);
 }
 
-TEST_P(FailingDiskTest, ATornWriteBeforeTheDeathAndADiskThatStaysBadAfterIt) {
+TEST_P(FailingDiskTest, SurvivesCrashFollowedByPersistentFault) {
   for (const auto next : {DiskFaultKind::kNoSpace, DiskFaultKind::kWriteFails,
                           DiskFaultKind::kTornWrite, DiskFaultKind::kSyncFails}) {
     ASSERT_NO_FATAL_FAILURE(suffer(DiskFaultKind::kDieInWrite, next, false));
@@ -285,10 +288,10 @@ TEST_P(FailingDiskTest, ATornWriteBeforeTheDeathAndADiskThatStaysBadAfterIt) {
   EXPECT_GT(struck_, 0U);
 }
 
-// --- a disk that fails under records that nobody was told of ----------------------
+// --- Faults that lose unacknowledged records ---
 
-// The daemon ends and is started again: who is connected stays so, and hears what became of his.
-TEST_P(FailingDiskTest, AFaultUnderABatchIsARestartThatNobodyNotices) {
+// The daemon restarts. Clients stay connected and receive the outcome of each request.
+TEST_P(FailingDiskTest, FaultDuringBatchRestartsDaemonTransparently) {
   for (const auto kind : {DiskFaultKind::kWriteFails, DiskFaultKind::kTornWrite,
                           DiskFaultKind::kSyncFails, DiskFaultKind::kNoSpace}) {
     ASSERT_NO_FATAL_FAILURE(suffer(kind, kind, false));
@@ -298,8 +301,8 @@ TEST_P(FailingDiskTest, AFaultUnderABatchIsARestartThatNobodyNotices) {
   EXPECT_GT(ends(), 0);
 }
 
-// One after the other for as long as the disk fails, and nobody served.
-TEST_P(FailingDiskTest, OneThatTakesSegmentsButNoRecordsDoesNotKeepReadsAway) {
+// The daemon must not restart in a loop, serving no requests, for as long as the disk fails.
+TEST_P(FailingDiskTest, ServesReadsWhenOnlyRecordWritesFail) {
   set(DiskFaultKind::kBatchFails, DiskFaultKind::kNone, 0);
   const auto until = Clock::now() + 3s;
   while (Clock::now() < until) {
@@ -308,14 +311,15 @@ TEST_P(FailingDiskTest, OneThatTakesSegmentsButNoRecordsDoesNotKeepReadsAway) {
     std::this_thread::sleep_for(20ms);
   }
   EXPECT_GT(refused(), 0U);
-  // With `disk` the next segment begins with records: that one is not taken either.
+  // With --durability disk, a new segment starts with records, so creating it fails too and one
+  // restart is enough.
   EXPECT_GE(ends(), GetParam() == std::string("disk") ? 1 : 2);
   EXPECT_LE(ends(), 8);
   disk_->kind = DiskFaultKind::kNone;
   expect_they_go_on();
 }
 
-TEST_P(FailingDiskTest, ATransactionsEndIsRefusedWholeAndOpenOnesGoOn) {
+TEST_P(FailingDiskTest, RejectsCommitAtomicallyAndKeepsOtherTransactions) {
   WireClient ending(process_->socket_path());
   WireClient open(process_->socket_path());
   const auto begin = [](WireClient& client, const std::string& path) {
@@ -337,7 +341,7 @@ TEST_P(FailingDiskTest, ATransactionsEndIsRefusedWholeAndOpenOnesGoOn) {
   EXPECT_EQ(ending.call(support::kRead, zstrings({"/open"})).payload, "1");
 }
 
-TEST_P(FailingDiskTest, ALiveUpdateMeanwhileIsAnsweredAndEverybodyGoesOn) {
+TEST_P(FailingDiskTest, LiveUpdateDuringFaultFailsAndClientsContinue) {
   const std::string program = support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored";
   WireClient toolstack(process_->socket_path());
   EXPECT_EQ(toolstack.call(support::kControl, zstrings({"live-update", "-f", program})).payload,
@@ -352,14 +356,14 @@ TEST_P(FailingDiskTest, ALiveUpdateMeanwhileIsAnsweredAndEverybodyGoesOn) {
   expect_they_go_on();
 }
 
-TEST_P(FailingDiskTest, AStopMeanwhileIsInOrder) {
+TEST_P(FailingDiskTest, ShutsDownCleanlyDuringFault) {
   set(fails_late(), DiskFaultKind::kNone, 0);
   send_all(1);
   process_->process().signal(SIGTERM);
   EXPECT_EQ(process_->process().wait(support::kPatience), std::optional<int>(0));
 }
 
-TEST_P(FailingDiskTest, WithoutASupervisorItExecutesItselfAgain) {
+TEST_P(FailingDiskTest, ReexecutesItselfWithoutSupervisor) {
   support::VxenstoredProcess alone(on_the_disk());
   const auto write = [&alone](const std::string& value) {
     return WireClient(alone.socket_path()).call(support::kWrite, zstrings({"/a"}) + value).error();
@@ -369,7 +373,7 @@ TEST_P(FailingDiskTest, WithoutASupervisorItExecutesItselfAgain) {
   };
   ASSERT_EQ(write("1"), "");
   set(fails_late(), DiskFaultKind::kNone, 0);
-  EXPECT_ANY_THROW((void)write("2")) << "its connection ends";
+  EXPECT_ANY_THROW((void)write("2")) << "the connection must be closed";
   ASSERT_TRUE(support::eventually([&] {
     try {
       return read() == "1";
@@ -381,10 +385,10 @@ TEST_P(FailingDiskTest, WithoutASupervisorItExecutesItselfAgain) {
   disk_->kind = DiskFaultKind::kNone;
   EXPECT_TRUE(support::eventually([&] { return write("4").empty(); })) << alone.output();
   EXPECT_EQ(read(), "4");
-  EXPECT_EQ(alone.terminate(), std::optional<int>(0)) << "the process is the same";
+  EXPECT_EQ(alone.terminate(), std::optional<int>(0)) << "the daemon must keep its PID";
 }
 
-// --- a disk that hangs -----------------------------------------------------------
+// --- Hanging disk ---
 
 class HangingDiskTest : public FailingDiskTest {
  protected:
@@ -396,9 +400,9 @@ class HangingDiskTest : public FailingDiskTest {
   }
 };
 
-// Two seconds it waits for the disk at a stop, before a live update and before a hot swap. Whoever
-// watches it more closely killed it for that.
-TEST_P(HangingDiskTest, Bug_ADaemonThatWaitsForTheDiskIsNotKilledForItsSilence) {
+// Regression test: the daemon waits up to two seconds for the disk before a shutdown, live update
+// or hot swap. A watchdog with a shorter timeout killed it during that wait.
+TEST_P(HangingDiskTest, Bug_WatchdogDoesNotKillDaemonWaitingForDisk) {
   set(DiskFaultKind::kSyncHangs, DiskFaultKind::kNone, 0);
   send_all(1);
   ASSERT_TRUE(support::eventually([&] { return disk_->struck != 0; }));

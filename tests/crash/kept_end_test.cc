@@ -1,4 +1,4 @@
-// The daemon is killed while it ends a connection itself.
+// Tests a crash while the daemon is closing a connection.
 #include <gtest/gtest.h>
 
 #include "tests/crash/kept/crash_points.hh"
@@ -16,9 +16,10 @@ using support::SupervisedDaemon;
 using support::WireClient;
 using support::zstrings;
 
-// Bug: the last bytes for such a client were not counted in its slot, so the next daemon sent them
-// again: the EIO of a request that killed two, or the reply before a request that is none.
-TEST(KeptEnd, Bug_WhatAClientWasSentLastIsNotSentAgain) {
+// Regression test: the final bytes sent to a client were not recorded in its slot, so the next
+// daemon sent them again. This affected the EIO reply to a poison request and the reply that
+// precedes a malformed request.
+TEST(KeptEnd, Bug_DoesNotResendFinalReply) {
   SupervisedDaemon supervisor({.parent_dir = "/dev/shm"});
   WireClient other(supervisor.socket_path());
   WireClient broken(supervisor.socket_path());
@@ -34,9 +35,10 @@ TEST(KeptEnd, Bug_WhatAClientWasSentLastIsNotSentAgain) {
   const auto reply = broken.receive();
   ASSERT_TRUE(reply);
   EXPECT_EQ(reply->payload, "1");
-  EXPECT_THROW((void)broken.receive(), support::WireError) << "nothing but the end may follow";
+  EXPECT_THROW((void)broken.receive(), support::WireError)
+      << "expected the connection to be closed";
   EXPECT_EQ(read(other, "/a"), "1");
-  EXPECT_NE(supervisor.daemon(), before) << "nobody came by the point";
+  EXPECT_NE(supervisor.daemon(), before) << "the crash point was not reached";
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
-// What happens to domains, guests and clients while the daemon is down: the next one does what is
-// right with each.
+// Tests that a restarted daemon handles the changes to domains, rings and socket clients that
+// occurred while it was down.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -39,26 +39,26 @@ class WhileDown : public testing::Test {
     ASSERT_EQ(set_perms("/shared", {"b0"}), "");
     add(kOther);
     add(kGuest);
-    // With a depth, the event says of whom it tells (D18).
+    // With a depth argument, the event path includes the domid (D18).
     ASSERT_EQ(dom0_.call(support::kWatch, zstrings({"@releaseDomain", "gone", "1"})).error(), "");
     (void)dom0_.drain();
   }
 
   void TearDown() override {
     go_on();
-    // A supervisor that is killed starts another daemon: an orderly end.
+    // Shut down cleanly, because a daemon whose supervisor is killed starts a new supervisor.
     if (!HasFatalFailure()) {
       EXPECT_TRUE(dom0_.call(support::kControl, zstrings({"check"})).payload.starts_with("OK"));
     }
     EXPECT_TRUE(supervised_.terminate(support::kPatience).has_value());
-    if (HasFailure()) std::printf("the daemons said:\n%s\n", supervised_.output().c_str());
+    if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
   }
 
-  /// Lets the supervisor start no other until go_on().
+  /// Kills the daemon and prevents a restart until resume_supervisor().
   void hold_down() { supervised_.hold_down(); }
   void go_on() { supervised_.go_on(); }
 
-  // --- the toolstack ---------------------------------------------------------------
+  // --- Toolstack operations ---
   FakeGuest& add(std::uint32_t domid) {
     machine_.create_domain(domid);
     return introduce(domid);
@@ -71,7 +71,7 @@ class WhileDown : public testing::Test {
   }
   FakeGuest& guest() { return *guests_.at(kGuest); }
   FakeGuest& other() { return *guests_.at(kOther); }
-  /// Xen lets go of it at once: nobody maps its page.
+  /// Destroys a domain. Xen frees it immediately because its ring page is not mapped.
   void destroy(std::uint32_t domid) {
     guests_.erase(domid);
     machine_.destroy(domid);
@@ -84,7 +84,7 @@ class WhileDown : public testing::Test {
   std::string set_perms(const std::string& path, std::initializer_list<std::string_view> perms) {
     return dom0_.call(support::kSetPerms, zstrings({path}) + zstrings(perms)).error();
   }
-  /// Whether `event` came, or comes.
+  /// Waits until `client` has received `event`. Returns false on timeout.
   bool hears(FrameClient& client, const Event& event) {
     return support::eventually([&] {
       const auto events = client.drain();
@@ -93,7 +93,7 @@ class WhileDown : public testing::Test {
   }
   [[nodiscard]] std::uint64_t status(const std::string& key) { return status_number(dom0_, key); }
 
-  // --- requests --------------------------------------------------------------------
+  // --- Requests ---
   static std::string watch(FrameClient& client, std::string_view path, std::string_view token) {
     return client.call(support::kWatch, zstrings({path, token})).error();
   }
@@ -103,7 +103,8 @@ class WhileDown : public testing::Test {
                             .tx_id = 0,
                             .payload = zstrings({path}) + "written"});
   }
-  /// A watch, an open transaction with a write, and half a request.
+  /// Registers a watch, writes in a transaction that stays open, and sends a partial request.
+  /// Returns the transaction ID.
   std::uint32_t begin_much(FrameClient& client) {
     EXPECT_EQ(watch(client, "/shared", "of-before"), "");
     const std::uint32_t tx = begin(client);
@@ -119,9 +120,9 @@ class WhileDown : public testing::Test {
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
 
-// ------------------------------------------------------------------------------------ domains
+// --- Domains ---
 
-TEST_F(WhileDown, F9_ADomainThatDiesIsBuriedAfterwards) {
+TEST_F(WhileDown, F9_CleansUpDestroyedDomain) {
   ASSERT_EQ(write(guest(), "/shared/of-5/below", "v"), "");
   ASSERT_EQ(write(dom0_, "/for-5", "v"), "");
   ASSERT_EQ(set_perms("/for-5", {"n0", "r5"}), "");
@@ -141,18 +142,18 @@ TEST_F(WhileDown, F9_ADomainThatDiesIsBuriedAfterwards) {
   EXPECT_EQ(write(other(), "/shared/of-6", "v"), "");
 }
 
-TEST_F(WhileDown, F8_AnotherDomainOnTheSameDomidInheritsNothing) {
+TEST_F(WhileDown, F8_NewDomainWithSameDomidInheritsNothing) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   ASSERT_EQ(write(dom0_, "/for-5", "v"), "");
   ASSERT_EQ(set_perms("/for-5", {"n0", "b5"}), "");
   const std::uint32_t tx = begin_much(guest());
   const auto watches = status("watches");
   hold_down();
-  // What the dead one asked last is gone with its page.
+  // The old domain's last request is discarded with its ring page.
   destroy(kGuest);
   machine_.create_domain(kGuest);
   {
-    // Whoever is there now is not introduced: nobody looks at what it asks.
+    // The new domain has not been introduced, so its request must be ignored.
     FakeGuest heir(machine_.machine(), kGuest);
     (void)heir.send_some(bytes_of_write("/shared/too-early"));
   }
@@ -168,12 +169,13 @@ TEST_F(WhileDown, F8_AnotherDomainOnTheSameDomidInheritsNothing) {
   EXPECT_EQ(write(heir, "/for-5", "x"), "EACCES");
   EXPECT_EQ(end(heir, tx), "ENOENT");
   EXPECT_EQ(write(heir, "/shared/new", "v"), "");
-  EXPECT_EQ(watch(heir, "/shared", "of-before"), "") << "EEXIST: it has the dead one's watch";
+  EXPECT_EQ(watch(heir, "/shared", "of-before"), "")
+      << "EEXIST means that the old domain's watch was inherited";
   EXPECT_EQ(heir.drain(), (std::vector<Event>{{"/shared", "of-before"}}));
   EXPECT_EQ(begin(heir), 1U);
 }
 
-TEST_F(WhileDown, F8_AnotherDomainThatIsIntroducedBeforeTheDaemonLookedInheritsNothing) {
+TEST_F(WhileDown, F8_NewDomainWithQueuedIntroduceInheritsNothing) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   ASSERT_EQ(write(dom0_, "/for-5", "v"), "");
   ASSERT_EQ(set_perms("/for-5", {"n0", "b5"}), "");
@@ -197,7 +199,7 @@ TEST_F(WhileDown, F8_AnotherDomainThatIsIntroducedBeforeTheDaemonLookedInheritsN
   EXPECT_EQ(write(heir, "/shared/new", "v"), "");
 }
 
-TEST_F(WhileDown, F7_AShutdownIsToldAfterwardsAndTheDomainStays) {
+TEST_F(WhileDown, F7_ReportsShutdownAndKeepsDomain) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   hold_down();
   machine_.shutdown(kGuest);
@@ -209,7 +211,7 @@ TEST_F(WhileDown, F7_AShutdownIsToldAfterwardsAndTheDomainStays) {
   EXPECT_TRUE(hears(dom0_, {"@releaseDomain/5", "gone"}));
 }
 
-TEST_F(WhileDown, F7_ADomainThatNobodyIntroducedYetMayComeAndGo) {
+TEST_F(WhileDown, F7_IgnoresLifecycleOfUnintroducedDomain) {
   hold_down();
   machine_.create_domain(9);
   machine_.destroy(9);
@@ -219,9 +221,9 @@ TEST_F(WhileDown, F7_ADomainThatNobodyIntroducedYetMayComeAndGo) {
   EXPECT_EQ(write(late, "/shared/of-9", "v"), "");
 }
 
-// ------------------------------------------------------------------------------------ rings
+// --- Rings ---
 
-TEST_F(WhileDown, A20_AGuestThatConnectsAnewBeginsAnew) {
+TEST_F(WhileDown, A20_ReconnectResetsSession) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   const std::uint32_t tx = begin_much(guest());
   hold_down();
@@ -236,12 +238,12 @@ TEST_F(WhileDown, A20_AGuestThatConnectsAnewBeginsAnew) {
   guest().start_over();
   EXPECT_EQ(end(guest(), tx), "ENOENT");
   EXPECT_EQ(write(guest(), "/shared/new", "v"), "");
-  EXPECT_EQ(guest().drain(100ms), std::vector<Event>{}) << "its watches are gone";
+  EXPECT_EQ(guest().drain(100ms), std::vector<Event>{}) << "the guest's watches must be removed";
   EXPECT_EQ(read(guest(), "/shared/half"), "ENOENT");
-  EXPECT_EQ(read(guest(), "/shared/of-5"), "v") << "what it owns stays";
+  EXPECT_EQ(read(guest(), "/shared/of-5"), "v") << "the guest's nodes must be kept";
 }
 
-TEST_F(WhileDown, F3_AGuestThatIsResetAndIntroducedAgainBeginsAnew) {
+TEST_F(WhileDown, F3_SoftResetAndReintroductionResetSession) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   const std::uint32_t tx = begin_much(guest());
   machine_.shutdown(kGuest, support::kSoftReset);
@@ -254,17 +256,17 @@ TEST_F(WhileDown, F3_AGuestThatIsResetAndIntroducedAgainBeginsAnew) {
   ASSERT_TRUE(machine_.machine().alloc_store_port(kGuest));
   guest().start_over();
   EXPECT_EQ(dom0_.call(support::kIntroduce, guest().introduction()).error(), "");
-  EXPECT_EQ(dom0_.drain(100ms), std::vector<Event>{}) << "the domain did not die";
+  EXPECT_EQ(dom0_.drain(100ms), std::vector<Event>{}) << "unexpected @releaseDomain event";
   EXPECT_EQ(end(guest(), tx), "ENOENT");
   EXPECT_EQ(write(guest(), "/shared/new", "v"), "");
-  EXPECT_EQ(guest().drain(100ms), std::vector<Event>{}) << "its watches are gone";
+  EXPECT_EQ(guest().drain(100ms), std::vector<Event>{}) << "the guest's watches must be removed";
   EXPECT_EQ(read(guest(), "/shared/half"), "ENOENT");
   EXPECT_EQ(read(guest(), "/shared/of-5"), "v");
   machine_.shutdown(kGuest, support::kReboot);
   EXPECT_TRUE(hears(dom0_, {"@releaseDomain/5", "gone"}));
 }
 
-TEST_F(WhileDown, F3_ACancelledSuspendKeepsWatchesAndTransactions) {
+TEST_F(WhileDown, F3_CancelledSuspendKeepsWatchesAndTransactions) {
   ASSERT_EQ(watch(guest(), "/shared/watched", "kept"), "");
   const std::uint32_t tx = begin(guest());
   machine_.shutdown(kGuest, support::kSuspend);
@@ -277,7 +279,7 @@ TEST_F(WhileDown, F3_ACancelledSuspendKeepsWatchesAndTransactions) {
   EXPECT_EQ(end(guest(), tx), "");
 }
 
-TEST_F(WhileDown, AGuestThatMovedToAnotherPortIsServed) {
+TEST_F(WhileDown, ServesGuestThatMovedToAnotherPort) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   const auto port = machine_.machine().move_store_port(kGuest);
   ASSERT_TRUE(port);
@@ -288,7 +290,7 @@ TEST_F(WhileDown, AGuestThatMovedToAnotherPortIsServed) {
   EXPECT_EQ(machine_.machine().port_status(kGuest, *port)->kind, fakexen::kInterdomain);
 }
 
-TEST_F(WhileDown, A10_AGuestThatOnlyWaitsIsAnsweredOnceAndInOrder) {
+TEST_F(WhileDown, A10_QueuedRequestsGetOneReplyEachInOrder) {
   const std::uint32_t tx = begin(guest());
   ASSERT_EQ(write(guest(), "/shared/in-tx", "v", tx), "");
   ASSERT_EQ(watch(guest(), "/shared/told", "t"), "");
@@ -308,12 +310,12 @@ TEST_F(WhileDown, A10_AGuestThatOnlyWaitsIsAnsweredOnceAndInOrder) {
   EXPECT_TRUE(hears(guest(), {"/shared/told", "t"}));
   EXPECT_EQ(end(guest(), tx), "");
   EXPECT_EQ(read(dom0_, "/shared/in-tx"), "v");
-  EXPECT_FALSE(guest().receive(100ms).has_value()) << "one reply too many";
+  EXPECT_FALSE(guest().receive(100ms).has_value()) << "unexpected extra reply";
 }
 
-// ------------------------------------------------------------------------------------ clients
+// --- Socket clients ---
 
-TEST_F(WhileDown, A12_AClientThatClosesIsForgottenAndWhatItSentWholeIsDone) {
+TEST_F(WhileDown, A12_ExecutesCompleteRequestsOfClosedClientAndDropsItsSession) {
   const auto watches = status("watches");
   const auto connections = status("connections");
   {
@@ -336,7 +338,7 @@ TEST_F(WhileDown, A12_AClientThatClosesIsForgottenAndWhatItSentWholeIsDone) {
   EXPECT_EQ(read(dom0_, "/shared/in-tx"), "ENOENT");
 }
 
-TEST_F(WhileDown, A12_AClientThatComesAsksAndClosesIsServed) {
+TEST_F(WhileDown, A12_ExecutesRequestOfClientThatConnectedAndClosed) {
   hold_down();
   {
     WireClient passing(supervised_.socket_path());
@@ -346,9 +348,9 @@ TEST_F(WhileDown, A12_AClientThatComesAsksAndClosesIsServed) {
   EXPECT_TRUE(support::eventually([&] { return read(dom0_, "/shared/passing") == "written"; }));
 }
 
-// ----------------------------------------------------------------------------------- identity
+// --- Domain identity ---
 
-TEST_F(WhileDown, F8_ADomainWhoseHandleChangesKeepsEverything) {
+TEST_F(WhileDown, F8_HandleChangeKeepsDomainState) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   ASSERT_EQ(watch(guest(), "/shared/watched", "kept"), "");
   machine_.set_handle(kGuest, {0xa1});
@@ -358,10 +360,10 @@ TEST_F(WhileDown, F8_ADomainWhoseHandleChangesKeepsEverything) {
   go_on();
   EXPECT_EQ(read(guest(), "/shared/of-5"), "v");
   EXPECT_EQ(watch(guest(), "/shared/watched", "kept"), "EEXIST");
-  EXPECT_TRUE(dom0_.drain().empty()) << "no @releaseDomain";
+  EXPECT_TRUE(dom0_.drain().empty()) << "unexpected @releaseDomain event";
 }
 
-TEST_F(WhileDown, F8_J7_ADomainThatReusesDomidAndHandleInheritsNothing) {
+TEST_F(WhileDown, F8_J7_DomainReusingDomidAndHandleInheritsNothing) {
   ASSERT_EQ(write(guest(), "/shared/of-5", "v"), "");
   const fakexen::Uuid handle = machine_.machine().domain(kGuest)->handle;
   hold_down();
@@ -373,7 +375,7 @@ TEST_F(WhileDown, F8_J7_ADomainThatReusesDomidAndHandleInheritsNothing) {
   EXPECT_EQ(read(dom0_, "/shared/of-5"), "ENOENT");
 }
 
-// Without a supervisor nothing keeps the event channels bound.
+// Restarts without a supervisor, so the event channels do not stay bound.
 class FullRestart : public testing::Test {
  protected:
   FullRestart() {
@@ -391,22 +393,23 @@ class FullRestart : public testing::Test {
   FakeGuest guest_{machine_.machine(), machine_.create_domain(5).domid};
 };
 
-TEST_F(FullRestart, AGracefulStopRecordsANewHandle) {
+TEST_F(FullRestart, CleanShutdownRecordsNewHandle) {
   machine_.set_handle(5, {0xa1});
   ASSERT_TRUE(daemon_.terminate());
   daemon_.restart();
   EXPECT_EQ(read(guest_, "mine"), "v");
 }
 
-TEST_F(FullRestart, AnIdleDaemonRecordsANewHandle) {
+TEST_F(FullRestart, IdleDaemonRecordsNewHandle) {
   machine_.set_handle(5, {0xa1});
   ASSERT_TRUE(logs("dom5 changed its handle"));
-  ASSERT_EQ(write(guest_, "mine", "w"), "");  // the record is in the journal by now
+  // The reply shows that the new handle has been journalled.
+  ASSERT_EQ(write(guest_, "mine", "w"), "");
   daemon_.restart();
   EXPECT_EQ(read(guest_, "mine"), "w");
 }
 
-TEST_F(FullRestart, F8_AnUnprovenHandleChangeIsANewDomainAndIsLogged) {
+TEST_F(FullRestart, F8_UnverifiedHandleChangeIsLoggedAsNewDomain) {
   ASSERT_TRUE(daemon_.terminate());
   machine_.set_handle(5, {0xa1});
   daemon_.restart();
@@ -415,7 +418,7 @@ TEST_F(FullRestart, F8_AnUnprovenHandleChangeIsANewDomainAndIsLogged) {
   EXPECT_TRUE(logs("dom5 is treated as a new domain: its handle changed"));
 }
 
-TEST(UniqueId, F8_J7_IdentifiesADomainAfterAFullRestart) {
+TEST(UniqueId, F8_J7_IdentifiesDomainAfterFullRestart) {
   support::FakeMachine machine;
   support::VxenstoredOptions options{.parent_dir = "/dev/shm", .machine = machine.dir()};
   options.env["FAKEXEN_SYSCTL"] = "0x16";
@@ -440,17 +443,17 @@ TEST(UniqueId, F8_J7_IdentifiesADomainAfterAFullRestart) {
   machine.destroy(5);
   ASSERT_TRUE(machine.gone(5));
   FakeGuest successor(machine.machine(), machine.create_domain(5, {0xa1}).domid);
-  successor.page().set(GuestPage::kReqCons, 1);  // the page looks as if it had been served
+  successor.page().set(GuestPage::kReqCons, 1);  // Make the ring look as if it had been in use.
   daemon.restart();
   EXPECT_EQ(read_node(), "ENOENT");
 }
 
-// -------------------------------------------------------------------------------------- slots
+// --- Connection slots ---
 
 // The sanitizers need more address space than the limit allows.
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
-TEST(SlotLimit, Dom0IsServedWhenGuestsHaveAllTheirSlots) {
-  constexpr std::uint32_t kGuests = 223;  // 256 slots, less 32 reserved and dom0's ring
+TEST(SlotLimit, ServesDom0WhenGuestSlotsAreExhausted) {
+  constexpr std::uint32_t kGuests = 223;  // 256 slots, minus 32 reserved and 1 for dom0's ring.
   support::FakeMachine machine;
   support::VxenstoredProcess daemon({.parent_dir = "/dev/shm",
                                      .wrapper = {"/usr/bin/prlimit", "--as=48000000000"},

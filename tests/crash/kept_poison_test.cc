@@ -1,4 +1,4 @@
-// Something ends the daemon again and again: a request, history, a checkpoint.
+// Tests repeated crashes caused by a poison request, the history writer or a checkpoint.
 #include <gtest/gtest.h>
 
 #include <csignal>
@@ -23,7 +23,7 @@ using support::VxenstoredOptions;
 using support::WireClient;
 using support::zstrings;
 
-// A sanitizer has memcpy for itself.
+// The sanitizers intercept memcpy(), which the planted bug also replaces.
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
 VxenstoredOptions with_planted_bug() {
   VxenstoredOptions options{.parent_dir = "/dev/shm"};
@@ -40,13 +40,13 @@ std::size_t deaths(const SupervisedDaemon& process,
   return count;
 }
 
-/// Waits for `expected` of them, because a thread of the supervisor writes its log.
+/// Checks the number of crashes. Waits first, because the supervisor logs asynchronously.
 void expect_deaths(const SupervisedDaemon& process, std::size_t expected) {
   (void)eventually([&] { return deaths(process) >= expected; });
   EXPECT_EQ(deaths(process), expected) << process.output();
 }
 
-TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
+TEST(KeptPoison, RejectsRequestAfterTwoCrashesAndServesOtherClients) {
   SupervisedDaemon supervisor(with_planted_bug());
   WireClient bystander(supervisor.socket_path());
   ASSERT_EQ(bystander.call(support::kWrite, zstrings({"/a"}) + "kept").error(), "");
@@ -61,11 +61,12 @@ TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
   std::string output;
   EXPECT_TRUE(eventually([&] {
     output = supervisor.output();
-    return output.find("poison request saved to ") != std::string::npos;  // the last sentence
+    // This message is logged last.
+    return output.find("poison request saved to ") != std::string::npos;
   }));
   expect_deaths(supervisor, 2);
   EXPECT_NE(output.find("with EIO"), std::string::npos) << output;
-  // What it was is kept for who looks into it.
+  // The request is saved for later investigation.
   const std::string status = bystander.call(support::kControl, zstrings({"vxs-status"})).payload;
   EXPECT_NE(status.find("poison-requests: 1\npoison-request-file: " + supervisor.state_dir() +
                         "/poison/"),
@@ -81,11 +82,12 @@ TEST(KeptPoison, ARequestThatKillsTheDaemonTwiceIsRefusedAndOthersGoOn) {
   }
 }
 
-// Found by kept_soak in its 8,338th kill: two kills in a row had met one guest's request.
-TEST(KeptPoison, Bug_KillsFromOutsideAreNotTheFaultOfWhoseRequestTheyMeet) {
+// Regression test: two consecutive external kills during the same request got it classified as a
+// poison request. Found by kept_soak after 8,338 kills.
+TEST(KeptPoison, Bug_ExternalKillsAreNotBlamedOnRequest) {
   VxenstoredOptions options = with_planted_bug();
   const support::TempDir directory;
-  options.env["PLANTED_KILLS"] = directory.path() + "/kills";
+  options.env["PLANTED_BUG_KILL_FILE"] = directory.path() + "/kills";
   SupervisedDaemon supervisor(options);
   WireClient client(supervisor.socket_path());
   EXPECT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
@@ -93,13 +95,13 @@ TEST(KeptPoison, Bug_KillsFromOutsideAreNotTheFaultOfWhoseRequestTheyMeet) {
   EXPECT_GE(std::filesystem::file_size(directory.path() + "/kills"), 3U);
 }
 
-/// A daemon whose history thread dies of the planted bug.
+/// Runs a daemon whose history thread crashes on the planted bug.
 class KeptHistory : public testing::Test {
  protected:
   static VxenstoredOptions options(bool with_bug) {
     if (!with_bug) return {.parent_dir = "/dev/shm"};
     VxenstoredOptions options = with_planted_bug();
-    options.env["PLANTED_IN"] = "vxs-history";
+    options.env["PLANTED_BUG_THREAD"] = "vxs-history";
     return options;
   }
   static bool says(WireClient& client, const std::string& line) {
@@ -111,10 +113,11 @@ class KeptHistory : public testing::Test {
   static constexpr const char* kBug = "here the planted bug is met";
 };
 
-TEST_F(KeptHistory, OfARecordThatKillsItTwiceThereIsAGapAndItGoesOn) {
+TEST_F(KeptHistory, WritesGapAfterRecordCrashesWriterTwice) {
   SupervisedDaemon supervisor(options(true));
   WireClient client(supervisor.socket_path());
-  // Both writes leave together, so that the tree which fills the gap does not have the bug's words.
+  // Send both writes together, so that the tree in the gap commit no longer contains the trigger
+  // string.
   client.send_bytes(support::encode({support::kWrite, 1, 0, zstrings({"/c"}) + kBug}) +
                     support::encode({support::kWrite, 2, 0, zstrings({"/c"}) + "fine"}));
   for (int i = 0; i < 2; ++i) ASSERT_EQ(client.reply().error(), "");
@@ -129,7 +132,7 @@ TEST_F(KeptHistory, OfARecordThatKillsItTwiceThereIsAGapAndItGoesOn) {
   EXPECT_EQ(client.call(support::kRead, zstrings({"/c"})).payload, "fine");
 }
 
-TEST_F(KeptHistory, ThatCannotGoOnIsOffUntilAnOrderlyStopAndTheDaemonServes) {
+TEST_F(KeptHistory, RepeatedCrashesDisableHistoryUntilCleanShutdown) {
   SupervisedDaemon supervisor(options(true));
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + kBug).error(), "");
@@ -146,8 +149,8 @@ TEST_F(KeptHistory, ThatCannotGoOnIsOffUntilAnOrderlyStopAndTheDaemonServes) {
   EXPECT_TRUE(says(later, "history-lag: 0\n")) << supervisor.output();
 }
 
-// A kill is nobody's fault, however often it meets history at the same record.
-TEST_F(KeptHistory, KillsFromOutsideMakeNoGap) {
+// External kills are not blamed on a record, even if they repeatedly occur at the same one.
+TEST_F(KeptHistory, ExternalKillsCauseNoGap) {
   SupervisedDaemon supervisor(options(false));
   WireClient client(supervisor.socket_path());
   for (std::size_t i = 0; i < 6; ++i) {
@@ -166,13 +169,13 @@ TEST_F(KeptHistory, KillsFromOutsideMakeNoGap) {
 }
 #endif
 
-// --- lives that are too short ------------------------------------------------
+// --- Rapid restarts ---
 
 constexpr int kStartsThatMakeItDue = 32;
 
-// A checkpoint was looked for a quarter of a second after the start for the first time: of daemons
-// that were killed before, each replayed what all before it had done.
-TEST(KeptShortLives, Bug_ACheckpointIsMadeThoughNoneLivesForAQuarterOfASecond) {
+// Regression test: the daemon first considered a checkpoint 250 ms after start-up. If each daemon
+// was killed before then, every start replayed all earlier records.
+TEST(KeptShortLives, Bug_WritesCheckpointDespiteShortUptimes) {
   SupervisedDaemon supervisor({.parent_dir = "/dev/shm"}, 0ms);
   WireClient client(supervisor.socket_path());
   const auto is_made = [&] {
@@ -195,16 +198,17 @@ TEST(KeptShortLives, Bug_ACheckpointIsMadeThoughNoneLivesForAQuarterOfASecond) {
 }
 
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
-// Each daemon died of the checkpoint that it found to be due at its start, and nobody was served.
-TEST(KeptShortLives, Bug_ACheckpointThatEndsTheDaemonLeavesTheNextOneTimeToServe) {
+// Regression test: each daemon crashed in the checkpoint that was due at start-up, so no request
+// was ever served.
+TEST(KeptShortLives, Bug_DelaysCheckpointAfterCheckpointCrash) {
   VxenstoredOptions options = with_planted_bug();
-  options.env["PLANTED_IN"] = "vxs-checkpoint";
+  options.env["PLANTED_BUG_THREAD"] = "vxs-checkpoint";
   SupervisedDaemon supervisor(options, 0ms);
   WireClient client(supervisor.socket_path());
   ASSERT_EQ(client.call(support::kWrite, zstrings({"/c"}) + "here the planted bug is met").error(),
             "");
   const auto died_of_it = [&] { return deaths(supervisor, "exited unexpectedly (signal 6"); };
-  // The daemon that follows such a death tries again after ten seconds.
+  // After such a crash, the next daemon waits ten seconds before it retries the checkpoint.
   const auto is_spared = [&, began = std::chrono::steady_clock::now()] {
     const auto died = static_cast<std::int64_t>(died_of_it());
     return died <= 1 + (std::chrono::steady_clock::now() - began) / 10s;
@@ -214,7 +218,7 @@ TEST(KeptShortLives, Bug_ACheckpointThatEndsTheDaemonLeavesTheNextOneTimeToServe
     supervisor.strike_daemon();
   }
   ASSERT_TRUE(eventually([&] { return died_of_it() != 0; })) << supervisor.output();
-  // As often as it could have died of the next ones.
+  // Run long enough for further crashes to occur if the checkpoint were retried immediately.
   for (int i = 0; i < 100; ++i) {
     ASSERT_EQ(write(client, "/n", "more"), "");
     std::this_thread::sleep_for(5ms);

@@ -1,5 +1,5 @@
-// The daemon is killed, and guests on their rings notice nothing. The daemon, its supervisor and
-// the fake machine are real processes; the guests are this one.
+// Tests that killing the daemon is transparent to guests on rings. The daemon and its supervisor
+// run as real processes on a fake machine, and the test process acts as the guests.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -30,7 +30,7 @@ using support::zstrings;
 class KeptRings : public testing::TestWithParam<const char*> {
  protected:
   void TearDown() override {
-    if (HasFailure()) std::printf("the daemons said:\n%s\n", supervised_.output().c_str());
+    if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
   }
 
   FakeGuest& add_guest(std::uint32_t domid) {
@@ -48,11 +48,11 @@ class KeptRings : public testing::TestWithParam<const char*> {
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
 
-TEST_P(KeptRings, AGuestGoesOnWithAllThatWasUnderWay) {
+TEST_P(KeptRings, PreservesInFlightGuestState) {
   FakeGuest& guest = add_guest(1);
   const std::string large(4000, 'l');
   ASSERT_EQ(write(dom0_, "/local/domain/1/large", large), "");
-  const std::string most(1900, 'm');  // of what a guest may write
+  const std::string most(1900, 'm');  // Close to the largest value that a guest may write.
   ASSERT_EQ(guest.call(support::kWatch, zstrings({"watched", "token"})).error(), "");
   (void)guest.drain();
   for (int round = 0; round < 4; ++round) {
@@ -61,7 +61,8 @@ TEST_P(KeptRings, AGuestGoesOnWithAllThatWasUnderWay) {
         std::stoul(guest.call(support::kTransactionStart, zstrings({""})).payload));
     ASSERT_EQ(write(guest, "in/" + name, "it", tx), "");
 
-    // Part of a request that never fits the ring, taken by a daemon that is killed then.
+    // Send part of a request that is larger than the ring, and kill the daemon once it has consumed
+    // that part.
     const std::string half =
         support::encode({support::kWrite, 70, 0, zstrings({"half"}) + name + most});
     std::size_t sent = guest.send_some(std::string_view(half).substr(0, 900));
@@ -72,7 +73,7 @@ TEST_P(KeptRings, AGuestGoesOnWithAllThatWasUnderWay) {
     guest.send_bytes(std::string_view(half).substr(sent));
     EXPECT_EQ(guest.reply().req_id, 70U);
 
-    // Requests one behind the other, and replies of which the ring holds a quarter of the first.
+    // Pipeline three requests. The ring has space for only a quarter of the first reply.
     for (std::uint32_t id = 1; id <= 3; ++id) {
       guest.send({support::kRead, 80 + id, 0, zstrings({"large"})});
     }
@@ -97,11 +98,11 @@ TEST_P(KeptRings, AGuestGoesOnWithAllThatWasUnderWay) {
     EXPECT_EQ(guest.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "");
     EXPECT_EQ(read(guest, "in/" + name), "it");
     EXPECT_TRUE(read(guest, "half") == name + most);
-    EXPECT_FALSE(guest.receive(20ms).has_value()) << "one reply too many";
+    EXPECT_FALSE(guest.receive(20ms).has_value()) << "unexpected extra reply";
   }
 }
 
-TEST_P(KeptRings, BusyGuestsAreAnsweredRightThroughManyKills) {
+TEST_P(KeptRings, BusyGuestsGetCorrectRepliesAcrossManyKills) {
   constexpr std::uint32_t kGuests = 3;
   for (std::uint32_t domid = 1; domid <= kGuests; ++domid) add_guest(domid);
   std::atomic<bool> over = false;
@@ -133,7 +134,7 @@ TEST_P(KeptRings, BusyGuestsAreAnsweredRightThroughManyKills) {
   EXPECT_GT(pieces, 50U);
 }
 
-TEST_P(KeptRings, A24_TheKernelOfDom0GoesOn) {
+TEST_P(KeptRings, A24_PreservesDom0KernelRing) {
   FakeGuest kernel(machine_.machine(), 0);
   ASSERT_EQ(kernel.call(support::kWatch, zstrings({"backend", "k"})).error(), "");
   (void)kernel.drain();
@@ -148,7 +149,7 @@ TEST_P(KeptRings, A24_TheKernelOfDom0GoesOn) {
   }
 }
 
-TEST_P(KeptRings, A20_AGuestThatConnectsAnewWhileNobodyIsThereBeginsAnew) {
+TEST_P(KeptRings, A20_ReconnectAfterKillResetsSession) {
   FakeGuest& guest = add_guest(1);
   ASSERT_EQ(guest.call(support::kWatch, zstrings({"w", "t"})).error(), "");
   for (int i = 0; i < 3; ++i) {
@@ -158,12 +159,13 @@ TEST_P(KeptRings, A20_AGuestThatConnectsAnewWhileNobodyIsThereBeginsAnew) {
     guest.notify();
     ASSERT_TRUE(guest.becomes(GuestPage::kConnection, 0));
     guest.start_over();
-    EXPECT_EQ(guest.call(support::kWatch, zstrings({"w", "t"})).error(), "") << "it had none";
+    EXPECT_EQ(guest.call(support::kWatch, zstrings({"w", "t"})).error(), "")
+        << "the reconnect must remove the old watch";
     (void)guest.drain();
   }
 }
 
-TEST_P(KeptRings, F8_DeathsAndSuccessorsWhileNobodyIsThere) {
+TEST_P(KeptRings, F8_HandlesDomainDestructionAndDomidReuseAcrossKills) {
   add_guest(1);
   add_guest(2);
   ASSERT_EQ(dom0_.call(support::kWatch, zstrings({"@releaseDomain", "gone"})).error(), "");
@@ -186,7 +188,7 @@ TEST_P(KeptRings, F8_DeathsAndSuccessorsWhileNobodyIsThere) {
   EXPECT_EQ(write(*guests_.at(2), "own", "1"), "");
 }
 
-TEST_P(KeptRings, ManyKillsLeakNoEventChannels) {
+TEST_P(KeptRings, RepeatedKillsLeakNoEventChannels) {
   FakeGuest& guest = add_guest(1);
   const auto bound = [&] {
     int count = 0;

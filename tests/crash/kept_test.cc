@@ -1,4 +1,4 @@
-// The daemon is killed, and its clients notice nothing.
+// Tests that killing the daemon is transparent to socket clients.
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
@@ -34,7 +34,7 @@ VxenstoredOptions with(std::string durability) {
 class Kept : public testing::TestWithParam<const char*> {
  protected:
   void TearDown() override {
-    if (HasFailure()) std::printf("the daemons said:\n%s\n", supervised_.output().c_str());
+    if (HasFailure()) std::printf("daemon output:\n%s\n", supervised_.output().c_str());
   }
 
   [[nodiscard]] WireClient client() const { return WireClient(supervised_.socket_path()); }
@@ -47,7 +47,7 @@ class Kept : public testing::TestWithParam<const char*> {
   SupervisedDaemon supervised_{with(GetParam())};
 };
 
-TEST_P(Kept, AClientGoesOnAfterAKill) {
+TEST_P(Kept, ConnectionSurvivesKill) {
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
   for (int i = 0; i < 5; ++i) {
@@ -57,7 +57,7 @@ TEST_P(Kept, AClientGoesOnAfterAKill) {
   }
 }
 
-TEST_P(Kept, WhatIsAskedWhileItIsDownIsAnsweredOnceAndInOrder) {
+TEST_P(Kept, RequestsSentWhileDownGetOneReplyEachInOrder) {
   WireClient one = client();
   ASSERT_EQ(write(one, "/n", "none"), "");
   constexpr std::uint32_t kRequests = 200;
@@ -74,10 +74,10 @@ TEST_P(Kept, WhatIsAskedWhileItIsDownIsAnsweredOnceAndInOrder) {
     EXPECT_EQ(reply.error(), "");
   }
   EXPECT_EQ(read(one, "/n"), std::to_string(kRequests));
-  EXPECT_FALSE(one.receive(100ms).has_value()) << "one reply too many";
+  EXPECT_FALSE(one.receive(100ms).has_value()) << "unexpected extra reply";
 }
 
-TEST_P(Kept, HalfARequestIsCompletedAfterTheKill) {
+TEST_P(Kept, CompletesPartialRequestAfterKill) {
   WireClient one = client();
   const std::string frame = support::encode(
       {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/half"}) + "whole"});
@@ -92,12 +92,12 @@ TEST_P(Kept, HalfARequestIsCompletedAfterTheKill) {
   EXPECT_EQ(read(one, "/half"), "whole");
 }
 
-TEST_P(Kept, WhatNobodyReadYetIsDeliveredAfterTheKill) {
+TEST_P(Kept, DeliversUnreadEventsAfterKill) {
   WireClient lazy = client();
   WireClient other = client();
   ASSERT_EQ(lazy.call(support::kWatch, zstrings({"/w", "token"})).error(), "");
   (void)lazy.drain();
-  // More than the socket holds: the rest is the daemon's to keep.
+  // Generate more events than fit in the socket buffer, so that the daemon has to queue the rest.
   const std::string name(900, 'x');
   for (int i = 0; i < 600; ++i) {
     ASSERT_EQ(write(other, "/w/" + name + std::to_string(i), "v"), "");
@@ -112,8 +112,9 @@ TEST_P(Kept, WhatNobodyReadYetIsDeliveredAfterTheKill) {
   EXPECT_EQ(paths.size(), 600U);
 }
 
-// The slot held what had once been queued for as long as the connection lived, charged to nobody.
-TEST_P(Kept, Bug_ABurstThatWasReadHoldsNoMemory) {
+// Regression test: a slot kept the memory of its largest backlog until the connection was closed,
+// and that memory was not charged to any quota.
+TEST_P(Kept, Bug_ReleasesMemoryAfterBurstIsRead) {
   WireClient lazy = client();
   WireClient other = client();
   const auto area_kib = [&] {
@@ -133,7 +134,7 @@ TEST_P(Kept, Bug_ABurstThatWasReadHoldsNoMemory) {
   EXPECT_TRUE(eventually([&] { return area_kib() <= before + 256; })) << area_kib() - before;
 }
 
-TEST_P(Kept, WatchesStayWithTokenAndDepth) {
+TEST_P(Kept, PreservesWatchTokenAndDepth) {
   WireClient one = client();
   WireClient other = client();
   ASSERT_EQ(one.call(support::kWatch, zstrings({"/d", "deep", "1"})).error(), "");
@@ -145,7 +146,7 @@ TEST_P(Kept, WatchesStayWithTokenAndDepth) {
   supervised_.kill_daemon();
   ASSERT_EQ(write(other, "/d/below/deeper", "v"), "");
   auto events = one.drain();
-  // The write may be one of those that are told again.
+  // The event may be delivered twice after a restart, so ignore duplicates.
   std::set<Event> seen(events.begin(), events.end());
   EXPECT_EQ(seen, (std::set<Event>{{"/d/below/deeper", "plain"}}));
   EXPECT_EQ(one.call(support::kWatch, zstrings({"/d", "deep"})).error(), "EEXIST");
@@ -155,7 +156,7 @@ TEST_P(Kept, WatchesStayWithTokenAndDepth) {
   EXPECT_EQ(one.drain().size(), 2U);
 }
 
-TEST_P(Kept, ATransactionGoesOn) {
+TEST_P(Kept, TransactionSurvivesKill) {
   WireClient one = client();
   ASSERT_EQ(write(one, "/read", "before"), "");
   const std::uint32_t tx = begin(one);
@@ -175,7 +176,7 @@ TEST_P(Kept, ATransactionGoesOn) {
   EXPECT_EQ(end(one, next, "F"), "");
 }
 
-TEST_P(Kept, ATransactionWhoseReadsChangedFailsAfterTheKill) {
+TEST_P(Kept, DetectsTransactionConflictAfterKill) {
   WireClient one = client();
   WireClient other = client();
   ASSERT_EQ(write(one, "/read", "before"), "");
@@ -188,7 +189,7 @@ TEST_P(Kept, ATransactionWhoseReadsChangedFailsAfterTheKill) {
   EXPECT_EQ(read(one, "/made"), "ENOENT");
 }
 
-TEST_P(Kept, ClientsThatComeWhileItIsDownAreServed) {
+TEST_P(Kept, ServesClientsThatConnectWhileDown) {
   {
     WireClient one = client();
     ASSERT_EQ(write(one, "/a", "1"), "");
@@ -200,23 +201,23 @@ TEST_P(Kept, ClientsThatComeWhileItIsDownAreServed) {
   }
 }
 
-TEST_P(Kept, AClientThatGoesWhileItIsDownIsForgotten) {
+TEST_P(Kept, RemovesClientThatDisconnectsWhileDown) {
   WireClient other = client();
   {
     WireClient one = client();
     ASSERT_EQ(one.call(support::kWatch, zstrings({"/a", "t"})).error(), "");
     supervised_.kill_daemon();
   }
-  // Its connection is one that ends; the next process knows nothing of it.
+  // The daemon detects the closed connection, and its successor must not restore it.
   EXPECT_TRUE(eventually([&] { return connections(other) == "1"; })) << connections(other);
   supervised_.kill_daemon();
   EXPECT_EQ(connections(other), "1");
 }
 
-// Outbox and log lie in the connection's slot, and both were looked at after it was freed. Its
-// memory stays, so nothing came of it; ASan is told of closed slots (session_area.cc), and ends the
-// daemon.
-TEST_P(Kept, Bug_AClientThatGoesWithUnreadEventsAndAnOpenTransactionHarmsNobody) {
+// Regression test: the outbox and the transaction log are stored in the connection's slot, and both
+// were accessed after the slot was freed. The memory stays mapped, so only ASan detects this
+// (session_area.cc poisons closed slots).
+TEST_P(Kept, Bug_DisconnectWithUnreadEventsAndOpenTransactionIsSafe) {
   WireClient other = client();
   ASSERT_EQ(write(other, "/w", "v"), "");
   const pid_t before = supervised_.daemon();
@@ -228,7 +229,7 @@ TEST_P(Kept, Bug_AClientThatGoesWithUnreadEventsAndAnOpenTransactionHarmsNobody)
       const std::uint32_t tx = begin(going);
       ASSERT_EQ(read(going, "/w", tx), "v");
       ASSERT_EQ(write(going, "/made", "in it", tx), "");
-      // More than the socket holds, so that events of one text come together in the outbox.
+      // Overflow the socket buffer, so that identical events are coalesced in the outbox.
       for (int i = 0; i < 600; ++i) {
         const std::string path = "/w/" + name + std::to_string(i / 2);
         ASSERT_EQ(write(other, path, std::to_string(i)), "");
@@ -241,8 +242,9 @@ TEST_P(Kept, Bug_AClientThatGoesWithUnreadEventsAndAnOpenTransactionHarmsNobody)
   }
 }
 
-// It was empty until the next daemon was ready: nobody could end a supervisor whose starts fail.
-TEST_P(Kept, Bug_ThePidFileNamesTheSupervisorWhileThereIsNoDaemon) {
+// Regression test: the PID file was empty until the next daemon was ready, so it could not be used
+// to stop a supervisor whose daemon kept failing to start.
+TEST_P(Kept, Bug_PidFileNamesSupervisorWhileDaemonIsDown) {
   auto asking = client();
   const std::string expected = std::to_string(supervised_.pid()) + "\n";
   std::atomic<bool> done = false;
@@ -261,7 +263,7 @@ TEST_P(Kept, Bug_ThePidFileNamesTheSupervisorWhileThereIsNoDaemon) {
   EXPECT_EQ(other, expected);
 }
 
-TEST_P(Kept, ManyRestartsLeakNothing) {
+TEST_P(Kept, RepeatedRestartsLeakNoDescriptors) {
   WireClient one = client();
   const auto descriptors = [](pid_t pid) {
     const std::filesystem::path fds = "/proc/" + std::to_string(pid) + "/fd";
@@ -278,12 +280,12 @@ TEST_P(Kept, ManyRestartsLeakNothing) {
   }
   ASSERT_EQ(read(one, "/a"), "30");
   EXPECT_TRUE(eventually([&] { return descriptors(supervised_.pid()) <= of_supervisor; }));
-  // Its history may have files open at the moment; a leak would be one for each restart.
+  // The history may have files open temporarily. A real leak would add one descriptor per restart.
   EXPECT_TRUE(eventually([&] { return descriptors(supervised_.daemon()) <= of_daemon + 10; }))
-      << descriptors(supervised_.daemon()) << " after " << of_daemon;
+      << descriptors(supervised_.daemon()) << " descriptors, initially " << of_daemon;
 }
 
-TEST_P(Kept, TheSupervisorEndsWithItsDaemonWhenItIsToldTo) {
+TEST_P(Kept, SigtermStopsSupervisorAndDaemon) {
   WireClient one = client();
   ASSERT_EQ(write(one, "/a", "1"), "");
   const auto status = supervised_.terminate();
@@ -293,11 +295,11 @@ TEST_P(Kept, TheSupervisorEndsWithItsDaemonWhenItIsToldTo) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Durability, Kept, testing::Values("process", "disk"),
-                         [](const auto& one) { return std::string(one.param); });
+                         [](const auto& info) { return std::string(info.param); });
 
-// --- volatile ----------------------------------------------------------------
+// --- --preserve-connections off ---
 
-TEST(KeptVolatile, ConnectionsEndWithTheDaemonAndNewOnesAreServed) {
+TEST(KeptVolatile, KillClosesConnectionsAndNewClientsAreServed) {
   VxenstoredOptions options = with("process");
   options.args.insert(options.args.end(), {"--preserve-connections", "off"});
   SupervisedDaemon supervisor(options);

@@ -1,5 +1,5 @@
-// kill_soak: kill -9 of the real daemon at random instants under load; every acknowledged change is
-// there after each restart, and the repository is clean.
+// Soak test that repeatedly kills the daemon with SIGKILL at random times under load. It verifies
+// that every acknowledged change survives each restart and that the history repository is intact.
 #include <cstdio>
 #include <exception>
 
@@ -8,7 +8,7 @@
 int main(int argc, char** argv) {
   vxs::test::SoakOptions options;
   if (const int code = vxs::test::parse_soak_options(argc, argv, options); code >= 0) return code;
-  std::printf("kill_soak: seed %llu, durability %s, below %s\n",
+  std::printf("kill_soak: seed %llu, durability %s, directory %s\n",
               static_cast<unsigned long long>(options.seed), options.durability.c_str(),
               options.journal.c_str());
   (void)std::fflush(stdout);
@@ -17,7 +17,7 @@ int main(int argc, char** argv) {
     try {
       soak.run();
     } catch (const std::exception& error) {
-      std::printf("%s\nFAILED: %s\nThe daemon said:\n%s\n", soak.statistics().c_str(), error.what(),
+      std::printf("%s\nFAILED: %s\nDaemon output:\n%s\n", soak.statistics().c_str(), error.what(),
                   soak.output().c_str());
       return 1;
     }

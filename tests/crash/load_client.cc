@@ -17,7 +17,7 @@ const std::string kPerms("n0\0", 3);
 
 [[noreturn]] void wrong(const std::string& what, const std::string& got,
                         const std::string& expected) {
-  throw std::runtime_error(what + " answered " + shown(got) + ", not " + shown(expected));
+  throw std::runtime_error(what + " returned " + shown(got) + ", expected " + shown(expected));
 }
 
 void expect_ok(const Frame& reply, const std::string& what) {
@@ -56,7 +56,7 @@ void LoadClient::one_request(WireClient& client) {
 }
 
 std::string LoadClient::random_path() {
-  // Often one that exists, so that values are replaced and subtrees go.
+  // Often pick an existing node, so that values are overwritten and subtrees are removed.
   if (below(2) == 0) {
     if (std::string path = model_.nth(below(1000)); !path.empty()) return path;
   }
@@ -127,7 +127,7 @@ void LoadClient::transaction(WireClient& client) {
     return;
   }
   after_ = std::move(inside);
-  // Nobody else touches this subtree: no answer can have become another one.
+  // No other client modifies this subtree, so the commit cannot conflict.
   expect_ok(client.call(support::kTransactionEnd, zstrings({"T"}), id), "TRANSACTION_END T");
   acknowledge();
 }
@@ -162,7 +162,7 @@ void LoadClient::read_own(WireClient& client) {
   const Frame part = client.call(support::kDirectoryPart, zstrings({path, "0"}));
   expect_ok(part, "DIRECTORY_PART " + path);
   if (!model_.note_generation(path, std::stoull(part.payload))) {
-    throw std::runtime_error(path + ": its generation changed and nobody changed the node");
+    throw std::runtime_error(path + ": generation changed although the node was not modified");
   }
 }
 
@@ -192,8 +192,8 @@ std::string LoadClient::verify(const StoreDump& dump) {
       return model.compare(dump, true).empty();
     });
     if (found != past_.rend()) return adopt(*found);
-    return "none of the " + std::to_string(past_.size()) +
-           " states it had; compared with the last, " + past_.back().compare(dump, true);
+    return "matches none of the " + std::to_string(past_.size()) +
+           " earlier states; difference from the latest: " + past_.back().compare(dump, true);
   }
   const std::string text = model_.compare(dump);
   if (after_ && after_->compare(dump).empty()) {
@@ -201,8 +201,8 @@ std::string LoadClient::verify(const StoreDump& dump) {
   } else if (text.empty()) {
     adopt(Model(model_));
   } else if (after_) {
-    return "neither with the request under way (" + after_->compare(dump) + ") nor without (" +
-           text + ")";
+    return "mismatch both with the in-flight request (" + after_->compare(dump) +
+           ") and without it (" + text + ")";
   } else {
     return text;
   }
@@ -210,7 +210,7 @@ std::string LoadClient::verify(const StoreDump& dump) {
   const std::uint64_t value = counter == nullptr ? 0 : std::stoull(*counter);
   const std::uint64_t seen = shared_.counters_seen[number_];
   if (value < seen) {
-    return "another client read counter " + std::to_string(seen) + ", and it is " +
+    return "another client read counter " + std::to_string(seen) + ", but the recovered value is " +
            std::to_string(value);
   }
   return "";

@@ -1,5 +1,5 @@
-// One client of the soak: random requests in a subtree of its own, a model of what the daemon
-// acknowledged, and what may have become of the one request that was under way at the kill.
+// A load-generating client for kill_soak. It sends random requests for its own subtree and keeps a
+// model of the acknowledged state. The request in flight during a kill may or may not take effect.
 #pragma once
 
 #include <atomic>
@@ -14,34 +14,37 @@
 
 namespace vxs::test {
 
-// What all clients of a soak share.
+// State shared by all client threads of a soak test.
 struct SharedLoad {
   explicit SharedLoad(std::size_t clients) : counters_seen(clients) {}
-  // The next drop of a connection is the kill.
+  // Set before the daemon is killed, so that clients expect to be disconnected.
   std::atomic<bool> killing{false};
-  // Increments of /soak/shared that were acknowledged, and that were under way at the kill.
+  // Increments of /soak/shared that were acknowledged, and that were in flight during the kill.
   std::atomic<std::uint64_t> increments{0}, increments_open{0};
-  // The highest value of each client's counter that *another* client was told: it must survive.
+  // For each client, the highest value of its counter that another client has read. A value that
+  // has been observed must survive the kill.
   std::vector<std::atomic<std::uint64_t>> counters_seen;
   std::atomic<std::uint64_t> conflicts{0};
 };
 
 class LoadClient {
  public:
-  // `lossy`: with --durability memory an older state may come back; all of them are kept.
+  // Set `lossy` for --durability memory, where a restart may restore any earlier state.
   LoadClient(std::size_t number, std::uint64_t seed, bool lossy, SharedLoad& shared);
 
   [[nodiscard]] const std::string& root() const { return model_.root(); }
 
-  // A thread's body: requests until the daemon is killed.
+  // Sends requests until the daemon is killed. Runs on its own thread; other methods must not be
+  // called concurrently.
   void run(const std::string& socket_path);
-  // What went wrong in run(), "" if nothing.
+  // Returns the error that run() encountered, or "".
   [[nodiscard]] const std::string& failure() const { return failure_; }
 
-  // After a restart: "" if the subtree is what was acknowledged (with or without the request under
-  // way), else what is wrong. Goes on from what it found.
+  // Checks after a restart that `dump` matches the acknowledged state, with or without the
+  // in-flight request. On success, adopts that state and returns "". Otherwise describes the
+  // mismatch.
   std::string verify(const StoreDump& dump);
-  // Requests that changed something and were acknowledged since the last call.
+  // Returns the number of modifying requests acknowledged since the previous call.
   std::uint64_t take_acknowledged();
 
  private:
@@ -63,8 +66,8 @@ class LoadClient {
   SharedLoad& shared_;
   std::mt19937_64 random_;
   Model model_;
-  std::optional<Model> after_;  // model_ with the request under way
-  std::vector<Model> past_;     // lossy_: every acknowledged state since the last restart
+  std::optional<Model> after_;  // model_ with the in-flight request applied.
+  std::vector<Model> past_;     // If lossy_, every acknowledged state since the last restart.
   std::uint64_t counter_ = 0;
   std::uint64_t acknowledged_ = 0;
   std::string failure_;

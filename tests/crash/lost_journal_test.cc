@@ -1,5 +1,5 @@
-// The journal is lost while guests run: tree and permissions come from Git, and who has them is
-// known by the nodes of the toolstack.
+// Tests the loss of the journal while guests are running. The tree and its permissions are restored
+// from the history, and running domains are identified by the nodes that the toolstack wrote.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -32,7 +32,7 @@ using testing::ElementsAre;
 
 class LostJournal : public testing::Test {
  protected:
-  // What libxl writes, with the permissions that it gives.
+  // Creates and introduces a guest, with the nodes and permissions that libxl would write.
   FakeGuest& add_guest(std::uint32_t domid) {
     WireClient dom0(daemon_.socket_path());
     const fakexen::Domain domain = machine_.create_domain(domid);
@@ -67,7 +67,7 @@ class LostJournal : public testing::Test {
     EXPECT_EQ(guest.call(support::kUnwatch, zstrings({"device/more", "t"})).error(), "");
   }
   void TearDown() override {
-    if (HasFailure()) std::printf("the daemons said:\n%s\n", daemon_.output().c_str());
+    if (HasFailure()) std::printf("daemon output:\n%s\n", daemon_.output().c_str());
   }
 
   support::FakeMachine machine_;
@@ -76,8 +76,8 @@ class LostJournal : public testing::Test {
   std::map<std::uint32_t, std::unique_ptr<FakeGuest>> guests_;
 };
 
-// Bug: all nodes of all guests that ran were removed, and nobody was told.
-TEST_F(LostJournal, Bug_WhoRunsKeepsWhatItOwnsAndTheOthersAreBuried) {
+// Regression test: the nodes of all running guests were silently removed.
+TEST_F(LostJournal, Bug_KeepsNodesOfRunningDomainsAndRemovesOrphans) {
   FakeGuest& five = add_guest(5);
   for (const std::uint32_t domid : {6U, 7U}) (void)add_guest(domid);
   ASSERT_EQ(daemon_.terminate(), 0);
@@ -86,16 +86,16 @@ TEST_F(LostJournal, Bug_WhoRunsKeepsWhatItOwnsAndTheOthersAreBuried) {
     machine_.destroy(domid);
     ASSERT_TRUE(machine_.gone(domid));
   }
-  machine_.create_domain(6);  // another one with its number
+  machine_.create_domain(6);  // A new domain reuses the domid.
   std::filesystem::remove_all(daemon_.journal_dir());
-  for (const char* const start : {"without a journal", "the next one"}) {
+  for (const char* const start : {"start without a journal", "second start"}) {
     SCOPED_TRACE(start);
     daemon_.restart();
     expect_served(five);
     WireClient dom0(daemon_.socket_path());
     EXPECT_EQ(read(dom0, "/local/domain/6/device"), "ENOENT");
     EXPECT_EQ(read(dom0, "/local/domain/7/device"), "ENOENT");
-    // The log is awaited before the next start, because a kill loses the lines that are queued.
+    // Wait for the messages before the next restart, because a kill loses queued log lines.
     for (const char* const words :
          {"adopted 1 running domain missing", "removed 2 orphaned nodes of dom6",
           "removed 2 orphaned nodes of dom7"}) {
@@ -109,8 +109,9 @@ TEST_F(LostJournal, Bug_WhoRunsKeepsWhatItOwnsAndTheOthersAreBuried) {
   EXPECT_EQ(read(dom0, "/local/domain/5/device"), "ENOENT");
 }
 
-// Bug: the same where a daemon had been started without Xen once, which keeps no domains in mind.
-TEST_F(LostJournal, Bug_AStartWithoutXenInBetweenCostsNobodyItsNodes) {
+// Regression test: the nodes were also removed after an intermediate start without Xen, because
+// such a daemon does not track domains.
+TEST_F(LostJournal, Bug_KeepsGuestNodesAcrossStartWithoutXen) {
   FakeGuest& five = add_guest(5);
   ASSERT_EQ(daemon_.terminate(), 0);
   const std::string machine = std::exchange(daemon_.options().machine, "");

@@ -77,7 +77,7 @@ std::string Model::apply(const ModelRequest& request, std::uint32_t creator) {
       found->second.generation.reset();
       return "";
     default:
-      return "no such request in the model";
+      return "request type not supported by the model";
   }
 }
 

@@ -1,6 +1,6 @@
-// What one client of the soak knows of its own subtree: the plain rules of WRITE, MKDIR, RM and
-// SET_PERMS for a caller who may do everything in it (conformance B2..B8, C10), nothing of the
-// daemon's code.
+// Reference model of one client's subtree for the soak tests. It implements WRITE, MKDIR, RM and
+// SET_PERMS for a caller with full access (conformance B2..B8, C10), and shares no code with the
+// daemon.
 #pragma once
 
 #include <cstdint>
@@ -17,36 +17,39 @@ namespace vxs::test {
 struct ModelRequest {
   support::Type type = support::kWrite;
   std::string path;
-  std::string argument;  // the value, or the permissions in wire form
+  std::string argument;  // The value, or the permissions in wire format.
   [[nodiscard]] std::string payload() const;
 };
 
 class Model {
  public:
-  // A subtree of one empty node, which no request removes.
+  // Creates a subtree that consists of an empty root node. Requests must not remove the root.
   Model(std::string root, std::string perms);
 
-  // What the daemon has to answer: "" for OK, else the error's name. The model follows. A guest
-  // owns what it creates (C10): `creator` is its domid, 0 for privileged callers.
+  // Applies `request` and returns the expected reply: "" for success, or the error name. `creator`
+  // is the domid of an unprivileged caller, which owns the nodes that it creates (C10), or 0 for a
+  // privileged caller.
   std::string apply(const ModelRequest& request, std::uint32_t creator = 0);
 
   [[nodiscard]] const std::string& root() const { return root_; }
   [[nodiscard]] std::size_t size() const { return nodes_.size(); }
   [[nodiscard]] bool has(const std::string& path) const { return nodes_.contains(path); }
   [[nodiscard]] const std::string* value(const std::string& path) const;
-  // A path below the root, the nth of them; "" if there is none.
+  // Returns the path of the nth descendant of the root (modulo their number), or "" if the root has
+  // no children.
   [[nodiscard]] std::string nth(std::size_t n) const;
 
-  // The daemon said that a node has this generation: it has it until the model changes the node.
-  // False if the model knows better.
+  // Records the generation that the daemon reported for a node. It must stay the same until the
+  // node is modified. Returns false if it contradicts a previously recorded generation.
   bool note_generation(const std::string& path, std::uint64_t generation);
 
-  // What a dump of the daemon would be; no generations.
+  // Returns the expected dump of the subtree, with all generations set to 0.
   [[nodiscard]] StoreDump dump() const;
-  // "" if the dump is this very subtree, children's order and known generations included; else what
-  // differs. With `younger`, generations have only to be above the known ones (state from Git).
+  // Returns "" if `dump` matches the model, including child order and recorded generations.
+  // Otherwise describes the first difference. With `allow_newer`, generations may exceed the
+  // recorded ones, as they do after a restore from the history.
   [[nodiscard]] std::string compare(const StoreDump& dump, bool younger = false) const;
-  // Takes the generations of a dump that compares equal.
+  // Records the generations in `dump`, which must otherwise match the model.
   void adopt_generations(const StoreDump& dump);
 
  private:

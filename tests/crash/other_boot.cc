@@ -1,5 +1,5 @@
-// Preloaded into the daemon: the machine's boot id stands in the file that OTHER_BOOT names, and
-// its name is OTHER_HOST.
+// LD_PRELOAD library that simulates a reboot or another host. The boot ID is read from the file
+// named by FAKE_BOOT_ID_FILE, and the host name is taken from FAKE_HOSTNAME.
 #include <dlfcn.h>
 #include <unistd.h>
 
@@ -7,11 +7,11 @@
 #include <cstdlib>
 #include <cstring>
 
-// What an ifstream of libstdc++ opens its file with: one of these two, by its version.
+// Depending on the libstdc++ version, std::ifstream calls either fopen64() or fopen().
 extern "C" FILE* fopen64(const char* path, const char* mode) {
   using Open = FILE*(const char*, const char*);
   static auto* const next = reinterpret_cast<Open*>(::dlsym(RTLD_NEXT, "fopen64"));
-  const char* const boot = std::getenv("OTHER_BOOT");
+  const char* const boot = std::getenv("FAKE_BOOT_ID_FILE");
   const bool asked = boot != nullptr && std::strcmp(path, "/proc/sys/kernel/random/boot_id") == 0;
   return next(asked ? boot : path, mode);
 }
@@ -21,7 +21,7 @@ extern "C" FILE* fopen(const char* path, const char* mode) { return fopen64(path
 extern "C" int gethostname(char* name, std::size_t size) noexcept {
   using Ask = int(char*, std::size_t);
   static auto* const next = reinterpret_cast<Ask*>(::dlsym(RTLD_NEXT, "gethostname"));
-  const char* const host = std::getenv("OTHER_HOST");
+  const char* const host = std::getenv("FAKE_HOSTNAME");
   if (host == nullptr) return next(name, size);
   return std::snprintf(name, size, "%s", host) < 0 ? -1 : 0;
 }

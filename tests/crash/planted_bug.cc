@@ -1,6 +1,9 @@
-// Preloaded into the daemon by kept_poison_test: a bug that one request meets. Whoever copies bytes that
-// begin with the words below ends the process; with PLANTED_IN=<name> only the thread of that name.
-// With PLANTED_KILLS=<file> it is no bug, but somebody who sends SIGKILL then, three times.
+// LD_PRELOAD library that plants a crash in the daemon, for preserved_poison_test.cc. The process
+// aborts when memcpy() or memmove() copies data that starts with kTrigger.
+//
+// - PLANTED_BUG_THREAD=<name> restricts the bug to the thread with that name.
+// - PLANTED_BUG_KILL_FILE=<file> simulates external kills instead: the first three triggers raise
+//   SIGKILL, and later ones are harmless. The size of the file counts the triggers.
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/prctl.h>
@@ -19,7 +22,7 @@ bool met(const void* from, std::size_t size) {
   for (std::size_t i = 0; i < sizeof kWords - 1; ++i) {
     if (bytes[i] != kWords[i]) return false;
   }
-  const char* const thread = std::getenv("PLANTED_IN");
+  const char* const thread = std::getenv("PLANTED_BUG_THREAD");
   if (thread == nullptr) return true;
   char name[16] = {};
   ::prctl(PR_GET_NAME, name);
@@ -27,7 +30,7 @@ bool met(const void* from, std::size_t size) {
 }
 
 void end_process() {
-  const char* const file = std::getenv("PLANTED_KILLS");
+  const char* const file = std::getenv("PLANTED_BUG_KILL_FILE");
   if (file == nullptr) std::abort();
   const int fd = ::open(file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   if (::write(fd, "x", 1) != 1) std::abort();

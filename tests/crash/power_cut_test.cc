@@ -1,6 +1,6 @@
-// The whole daemon on a real ext4 whose power is cut: the disk is a file, and what it has at one
-// instant is looked at elsewhere. What an Env cannot see is seen here: the order in which the
-// kernel writes what nobody synced.
+// Simulates power cuts by running the daemon on a loop-mounted ext4 image and inspecting a snapshot
+// of that image. Unlike tests with a fake Env, this covers the order in which the kernel writes
+// back unsynced data.
 #include <gtest/gtest.h>
 #include <signal.h>
 
@@ -42,12 +42,12 @@ std::string bytes_of(const std::string& file) {
 class PowerCut : public testing::Test {
  protected:
   void SetUp() override {
-    if (!Ext4Disk::is_possible()) GTEST_SKIP() << "no loop devices here";
+    if (!Ext4Disk::is_possible()) GTEST_SKIP() << "loop devices are not available";
     leave_mount_namespace();
     Ext4Disk::make(image_, 64);
   }
 
-  // What the disk has at one instant: a copy that did not change while it was made.
+  // Takes a point-in-time snapshot of the image by rereading it until two reads are identical.
   void copy_disk(VxenstoredProcess& daemon) {
     ASSERT_EQ(::kill(daemon.pid(), SIGSTOP), 0);
     std::string before;
@@ -65,9 +65,9 @@ class PowerCut : public testing::Test {
   std::string copy_ = dir_.path() + "/copy";
 };
 
-// Unless --durability said disk nothing of it was synced, and after a power cut it was no
-// repository: HEAD and the packs of the last half minute were empty files.
-TEST_F(PowerCut, Bug_TheHistoryIsARepositoryAndHasWhatItShowed) {
+// Regression test: the history was only synced with --durability disk. With other settings, a power
+// cut left an invalid repository, in which HEAD and the packs of the last 30 s were empty files.
+TEST_F(PowerCut, Bug_HistoryStaysValidAndKeepsPublishedCommits) {
   const Ext4Disk disk(image_, dir_.path() + "/mounted");
   VxenstoredProcess daemon({.parent_dir = dir_.path() + "/mounted"});
   WireClient client(daemon.socket_path());
@@ -94,16 +94,16 @@ TEST_F(PowerCut, Bug_TheHistoryIsARepositoryAndHasWhatItShowed) {
   }
 }
 
-// `disk` and `keep`: everything that was answered is there after a reboot, with its generations,
-// and what was on `main` stays there.
-TEST_F(PowerCut, WhatWasAcknowledgedIsThereAfterTheReboot) {
+// With --durability disk and --on-reboot restore, every acknowledged write survives a reboot with
+// its generation, and no commit disappears from `main`.
+TEST_F(PowerCut, AcknowledgedWritesSurviveReboot) {
   const Ext4Disk disk(image_, dir_.path() + "/mounted");
   const std::string boot = dir_.path() + "/boot";
   std::ofstream(boot) << "boot-1\n";
   const std::string library =
       support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so";
   VxenstoredProcess daemon({.args = {"--durability", "disk", "--on-reboot", "restore"},
-                            .env = {{"LD_PRELOAD", library}, {"OTHER_BOOT", boot}},
+                            .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot}},
                             .parent_dir = dir_.path() + "/mounted"});
   for (int cut = 0; cut < 3; ++cut) {
     SCOPED_TRACE(cut);
@@ -116,8 +116,8 @@ TEST_F(PowerCut, WhatWasAcknowledgedIsThereAfterTheReboot) {
       }
     };
     write_for(std::chrono::milliseconds(300));
-    // A ref is seen a moment before its directory is synced; when the daemon says so, both are
-    // done.
+    // A ref becomes visible shortly before its directory is synced. The daemon only advances
+    // history-seq after the sync.
     const auto seq = status_number(client, "seq");
     ASSERT_TRUE(support::eventually([&] { return status_number(client, "history-seq") >= seq; }))
         << daemon.output();
@@ -132,9 +132,9 @@ TEST_F(PowerCut, WhatWasAcknowledgedIsThereAfterTheReboot) {
     VxenstoredProcess next(
         {.args = {"--durability", "disk", "--on-reboot", "restore", "--state-dir", place + "/state",
                   "--journal-dir", place + "/journal"},
-         .env = {{"LD_PRELOAD", library}, {"OTHER_BOOT", boot}}});
+         .env = {{"LD_PRELOAD", library}, {"FAKE_BOOT_ID_FILE", boot}}});
     WireClient later(next.socket_path());
-    ASSERT_EQ(status_value(later, "boot-id"), "boot-2") << "the library was not loaded";
+    ASSERT_EQ(status_value(later, "boot-id"), "boot-2") << "libother_boot.so was not preloaded";
     EXPECT_EQ(difference(before, dump_store(later)), "");
     EXPECT_EQ(next.terminate(), 0);
     EXPECT_EQ(fsck(place + "/state/history.git"), "");

@@ -1,4 +1,5 @@
-// What the history says of a reboot after which the store begins empty, as it does under Xen.
+// Tests how the state and the history are reconciled after a reboot or the loss of the journal.
+// Under Xen, the store starts empty after a reboot.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -30,7 +31,7 @@ struct Kind {
   std::string name;
   std::string parent_dir;
   std::string durability;
-  bool journal_survives;  // it is not on a tmpfs
+  bool journal_survives;  // False simulates a journal on a tmpfs.
 };
 
 class Reboot : public testing::TestWithParam<Kind> {
@@ -44,7 +45,7 @@ class Reboot : public testing::TestWithParam<Kind> {
     options.parent_dir = GetParam().parent_dir;
     options.env = {
         {"LD_PRELOAD", support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so"},
-        {"OTHER_BOOT", boot_}};
+        {"FAKE_BOOT_ID_FILE", boot_}};
     return options;
   }
 
@@ -64,10 +65,10 @@ class Reboot : public testing::TestWithParam<Kind> {
 
   void catch_up() {
     WireClient client(daemon_.socket_path());
-    ASSERT_EQ(status_value(client, "boot-id"), boot_id()) << "the library was not loaded";
+    ASSERT_EQ(status_value(client, "boot-id"), boot_id()) << "libother_boot.so was not preloaded";
     ASSERT_TRUE(support::eventually([&] {
       return status_number(client, "history-seq") >= status_number(client, "seq");
-    })) << "history stays behind:\n"
+    })) << "the history did not catch up:\n"
         << daemon_.output();
   }
 
@@ -82,7 +83,8 @@ class Reboot : public testing::TestWithParam<Kind> {
     return dump_store(client);
   }
 
-  // Of main, oldest first: "<subject>|<boot>". Seqs beyond 2^32 say nothing to a reader here: N.
+  // Returns "<subject>|<boot ID>" for each commit on main, oldest first. Sequence numbers, which
+  // exceed 2^32 here, are replaced with N.
   std::vector<std::string> log() {
     std::istringstream text(
         git(daemon_.history_dir(),
@@ -100,9 +102,9 @@ class Reboot : public testing::TestWithParam<Kind> {
   VxenstoredProcess daemon_;
 };
 
-// With a journal on a tmpfs it said that 2^32 changes were lost; with any, commits named the boot
-// before.
-TEST_P(Reboot, Bug_HistorySaysThatTheBootBeforeEndedAndHasEachChangeOfTheNextOne) {
+// Regression test: with the journal on a tmpfs, the history reported 2^32 lost changes. With any
+// journal, new commits carried the ID of the previous boot.
+TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
   write("/a");
   catch_up();
   const auto before = dump();
@@ -116,12 +118,12 @@ TEST_P(Reboot, Bug_HistorySaysThatTheBootBeforeEndedAndHasEachChangeOfTheNextOne
                                       "reset: empty tree at #N: host rebooted|boot-2",
                                       "daemon: create initial tree|boot-2", "create /b v|boot-2"}));
   EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").out.find("Gap:"), std::string::npos)
-      << "nothing is missing";
+      << "a reboot must not be recorded as a gap";
   EXPECT_EQ(fsck(daemon_.history_dir()), "");
   EXPECT_EQ(compare_with_history(daemon_.history_dir(), dump(), "/b"), "");
   EXPECT_EQ(git(daemon_.history_dir(), "show " + head + ":a").out, "v\n");
 
-  // The same boot: it goes on.
+  // A restart within the same boot keeps the state and continues the history.
   daemon_.restart();
   EXPECT_TRUE(dump().contains("/b"));
   write("/c");
@@ -130,8 +132,9 @@ TEST_P(Reboot, Bug_HistorySaysThatTheBootBeforeEndedAndHasEachChangeOfTheNextOne
   EXPECT_EQ(log().size(), 6U);
 }
 
-// The next daemon knew nothing of the border, and history could not go on.
-TEST_P(Reboot, Bug_ADaemonThatHadNoTimeToSaySoLeavesItToTheNextOne) {
+// Regression test: if the first daemon after a reboot did not record the reset, its successor was
+// unaware of the reboot and could not continue the history.
+TEST_P(Reboot, Bug_NextDaemonRecordsMissedReset) {
   write("/a");
   catch_up();
   const auto args = daemon_.options().args;
@@ -153,10 +156,11 @@ INSTANTIATE_TEST_SUITE_P(Kinds, Reboot,
                                          Kind{"Disk", "/tmp", "disk", true}),
                          [](const auto& info) { return info.param.name; });
 
-// Nobody rebooted.
+// The journal is lost without a reboot.
 class LostJournal : public testing::Test {
  protected:
-  // What the history says when a daemon found it without its journal.
+  // Deletes the journal, restarts the daemon and returns the commit messages. Unless
+  // `history_writable` is set, an intermediate daemon runs that cannot write the history.
   std::string log_after(const std::string& after_reboot, bool it_could_write) {
     VxenstoredOptions options;
     options.parent_dir = "/dev/shm";
@@ -178,7 +182,7 @@ class LostJournal : public testing::Test {
     }
     daemon.restart();
     const auto log = [&] { return git(daemon.history_dir(), "log --format=%B main").out; };
-    // One that stops before it says so leaves it to the next.
+    // Wait for the commit. A daemon that is stopped earlier leaves it to its successor.
     (void)support::eventually(
         [&] { return log().find("checkpoints were lost") != std::string::npos; });
     EXPECT_EQ(daemon.terminate(), 0);
@@ -186,7 +190,7 @@ class LostJournal : public testing::Test {
   }
 };
 
-TEST_F(LostJournal, Bug_AStoreThatBeginsEmptyIsNoLossOfChangesToHistory) {
+TEST_F(LostJournal, Bug_EmptyStartIsNotReportedAsLostChanges) {
   for (const bool it_could_write : {true, false}) {
     const std::string log = log_after("reset", it_could_write);
     EXPECT_NE(log.find(": journal and checkpoints were lost\n"), std::string::npos) << log;
@@ -194,8 +198,8 @@ TEST_F(LostJournal, Bug_AStoreThatBeginsEmptyIsNoLossOfChangesToHistory) {
   }
 }
 
-// The next daemon spoke of 2^32 lost changes.
-TEST_F(LostJournal, Bug_AStateThatIsTheHistorysOwnIsCalledSoAlsoByTheNextDaemon) {
+// Regression test: the second daemon reported 2^32 lost changes.
+TEST_F(LostJournal, Bug_NextDaemonRecordsRestoreFromHistory) {
   const std::string log = log_after("restore", false);
   EXPECT_NE(log.find("gap: 0 changes missing ("), std::string::npos) << log;
   EXPECT_NE(log.find("): journal and checkpoints were lost; state restored from the history"),
@@ -203,9 +207,9 @@ TEST_F(LostJournal, Bug_AStateThatIsTheHistorysOwnIsCalledSoAlsoByTheNextDaemon)
       << log;
 }
 
-// What a daemon did beside a history that it could not read was older than that, by the numbers:
-// the next one, which could, put the old state in its place.
-TEST_F(LostJournal, Bug_WhatWasDoneBesideAnUnreadableHistoryStays) {
+// Regression test: writes made while the history was unreadable got lower sequence numbers than the
+// history had. Once it was readable again, the next daemon replaced them with the old state.
+TEST_F(LostJournal, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
   for (const std::string after_reboot : {"reset", "restore"}) {
     SCOPED_TRACE(after_reboot);
     VxenstoredProcess daemon({.args = {"--on-reboot", after_reboot}, .parent_dir = "/dev/shm"});
@@ -240,8 +244,9 @@ void wait_for_history(const VxenstoredProcess& daemon) {
   })) << daemon.output();
 }
 
-// What history has later than the last checkpoint comes from it; what it must not have stays.
-TEST(HistoryAhead, Bug_RedactedValuesOfTheCheckpointAreNotLost) {
+// If the history is ahead of the last checkpoint, the state is restored from the history. Redacted
+// values are missing there and must be taken from the checkpoint.
+TEST(HistoryAhead, Bug_RestoresRedactedValuesFromCheckpoint) {
   const support::TempDir place("/dev/shm");
   const std::string config = place.path() + "/vxenstored.toml";
   std::ofstream(config) << "[history]\nredact = [\"/secret\"]\n";
@@ -267,8 +272,8 @@ TEST(HistoryAhead, Bug_RedactedValuesOfTheCheckpointAreNotLost) {
   }));
 }
 
-// --on-reboot reset is of reboots: there was none.
-TEST(HistoryAhead, Bug_AKillWithoutARebootKeepsTheStateThatWasCheckpointed) {
+// --on-reboot reset must not apply to a restart without a reboot.
+TEST(HistoryAhead, Bug_KillWithoutRebootKeepsCheckpointedState) {
   VxenstoredProcess daemon(
       {.args = {"--durability", "memory", "--on-reboot", "reset"}, .parent_dir = "/dev/shm"});
   const auto write = [&](const std::string& path) {
@@ -288,9 +293,9 @@ TEST(HistoryAhead, Bug_AKillWithoutARebootKeepsTheStateThatWasCheckpointed) {
   }
 }
 
-// It ended after the checkpoint, which nobody could see; by the numbers it was newer than what came
-// then, too.
-TEST(HistoryAhead, Bug_WhatWasDoneWhileItCouldNotBeReadStays) {
+// Regression test: the history was ahead of the checkpoint, but the daemon could not read it. Later
+// writes therefore got lower sequence numbers, and the history was mistaken for the newer state.
+TEST(HistoryAhead, Bug_KeepsWritesMadeWhileHistoryWasUnreadable) {
   VxenstoredProcess daemon(
       {.args = {"--durability", "memory", "--on-reboot", "restore"}, .parent_dir = "/dev/shm"});
   const auto write = [&](const std::string& value) {

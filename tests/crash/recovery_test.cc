@@ -1,4 +1,5 @@
-// What comes back, from what is left.
+// Tests recovery after a kill or a clean shutdown, with the journal, checkpoints and history
+// intact, damaged or missing.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -65,7 +66,8 @@ std::string content(const fs::path& file) {
   return bytes;
 }
 
-// The last byte that is not zero: the end of a segment's data, whatever its form.
+// Returns the offset of the last non-zero byte, which marks the end of the data in any kind of
+// segment.
 std::uint64_t end_of_data(const fs::path& file) {
   const std::string bytes = content(file);
   return bytes.find_last_not_of('\0');
@@ -88,13 +90,14 @@ class Recovery : public testing::TestWithParam<Kind> {
     return dump_store(one);
   }
   std::string said_since(std::size_t mark) { return daemon_.output().substr(mark); }
-  // Waits, because a thread of its own writes the log.
+  // Waits for the message, because the daemon logs asynchronously.
   void expect_said_since(std::size_t mark, const std::string& words) {
     const auto is_said = [&] { return said_since(mark).find(words) != std::string::npos; };
-    EXPECT_TRUE(support::eventually(is_said)) << words << " is not in:\n" << said_since(mark);
+    EXPECT_TRUE(support::eventually(is_said)) << words << " not found in:\n" << said_since(mark);
   }
 
-  // Some of everything: values, orders, removals, permissions, a merge, a conflict, special nodes.
+  // Runs a mixed workload under `root`: writes in unsorted order, removals, permission changes
+  // (including a special node), a merged transaction and a conflicting one.
   void fill(const std::string& below) {
     auto one = client();
     auto other = client();
@@ -123,7 +126,7 @@ class Recovery : public testing::TestWithParam<Kind> {
     auto one = client();
     ASSERT_TRUE(support::eventually([&] {
       return status_number(one, "history-seq") >= status_number(one, "seq");
-    })) << "history stays behind:\n"
+    })) << "the history did not catch up:\n"
         << daemon_.output();
   }
 
@@ -137,7 +140,7 @@ class Recovery : public testing::TestWithParam<Kind> {
     EXPECT_TRUE(history_commits(daemon_.history_dir()).contains(commit)) << commit;
   }
 
-  // Writes go on, with Seqs above all earlier ones, and history with them.
+  // Checks that a new write gets a generation above `min_generation` and reaches the history.
   void expect_it_goes_on(std::uint64_t above) {
     {
       auto one = client();
@@ -169,7 +172,7 @@ TEST_P(Recovery, AfterKill9_SameTreeAndGenerations) {
 }
 
 TEST_P(Recovery, AfterCleanStop_SameTreeAndGenerations) {
-  catch_up();  // so that main has a head, even if the stop gives up waiting for history
+  catch_up();  // Ensures that main exists even if the shutdown times out waiting for the history.
   fill("/a");
   const auto before = dump();
   stop_cleanly();
@@ -180,8 +183,9 @@ TEST_P(Recovery, AfterCleanStop_SameTreeAndGenerations) {
   expect_still_on_main(head);
 }
 
-// Bug: with --durability disk the batch under way at SIGTERM was kept and not answered.
-TEST_P(Recovery, AfterCleanStop_WhatWasDoneWasAnswered) {
+// Regression test: with --durability disk, the batch in flight at SIGTERM was stored, but its
+// replies were not sent.
+TEST_P(Recovery, AfterCleanStop_StoredWritesWereAcknowledged) {
   for (int i = 0; i < 6; ++i) {
     const std::string path = "/a/stop" + std::to_string(i);
     auto one = client();
@@ -189,20 +193,21 @@ TEST_P(Recovery, AfterCleanStop_WhatWasDoneWasAnswered) {
     std::this_thread::sleep_for(std::chrono::microseconds(300 * i));
     const support::DiskWatch disk(daemon_.dir());
     stop_cleanly();
-    // A stop waits some seconds for the disk, and then leaves without an answer.
+    // If the disk stalls for several seconds, the daemon exits without replying.
     const bool gave_up = GetParam().durability == "disk" && disk.saw_a_stall();
     bool answered = false;
     try {
       answered = one.receive().has_value();
-    } catch (const support::WireError&) {  // closed without a word
+    } catch (const support::WireError&) {  // The connection was closed without a reply.
     }
     daemon_.restart();
     const bool kept = dump().contains(path);
-    EXPECT_TRUE(kept == answered || (kept && gave_up)) << path << (kept ? " is kept" : " is lost");
+    EXPECT_TRUE(kept == answered || (kept && gave_up))
+        << path << (kept ? " was stored without a reply" : " was acknowledged but lost");
   }
 }
 
-TEST_P(Recovery, AfterManyStartsOfEachKind_SameTreeAndGenerations) {
+TEST_P(Recovery, AfterMixedRestarts_SameTreeAndGenerations) {
   fill("/a");
   const auto before = dump();
   for (int i = 0; i < 4; ++i) {
@@ -213,7 +218,7 @@ TEST_P(Recovery, AfterManyStartsOfEachKind_SameTreeAndGenerations) {
   expect_it_goes_on(highest_generation(before));
 }
 
-TEST_P(Recovery, AfterLossOfHistory_TheJournalHasEverything_HistoryIsWrittenAgain) {
+TEST_P(Recovery, AfterLossOfHistory_RebuildsHistoryFromCompleteJournal) {
   fill("/a");
   catch_up();
   const auto before = dump();
@@ -226,11 +231,12 @@ TEST_P(Recovery, AfterLossOfHistory_TheJournalHasEverything_HistoryIsWrittenAgai
             std::string::npos);
 }
 
-TEST_P(Recovery, AfterLossOfHistory_TheJournalHasNotEverything_NewRootAndSaysWhatIsGone) {
+TEST_P(Recovery, AfterLossOfHistory_RecordsGapIfJournalIsIncomplete) {
   fill("/a");
   stop_cleanly();
   daemon_.restart();
-  catch_up();  // checkpoint and history have the first run: its segments may go
+  // The first run is now in a checkpoint and in the history, so its segments can be deleted.
+  catch_up();
   stop_cleanly();
   daemon_.restart();
   catch_up();
@@ -239,7 +245,7 @@ TEST_P(Recovery, AfterLossOfHistory_TheJournalHasNotEverything_NewRootAndSaysWha
   daemon_.kill9();
   fs::remove_all(daemon_.history_dir());
   for (const auto& file : files_named(daemon_.journal_dir(), "segment-")) {
-    // Certainly gone, if not yet removed: those that the checkpoint covers.
+    // Delete the segments that the checkpoint covers, in case the daemon has not done so yet.
     if (file == files_named(daemon_.journal_dir(), "segment-").back()) break;
     if (content(file).find("initial tree") != std::string::npos) fs::remove(file);
   }
@@ -251,7 +257,7 @@ TEST_P(Recovery, AfterLossOfHistory_TheJournalHasNotEverything_NewRootAndSaysWha
   expect_said_since(mark, "history: recorded #1..#");
 }
 
-TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAllEarlier) {
+TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_RestoresFromHistoryWithHigherGenerations) {
   fill("/a");
   catch_up();
   const auto before = dump();
@@ -270,17 +276,17 @@ TEST_P(Recovery, AfterLossOfJournalAndCheckpoints_TreeFromGit_GenerationsAboveAl
   expect_said_since(mark, "latest commit");
   expect_it_goes_on(highest_generation(after));
   expect_still_on_main(head);
-  // Numbers were left out, no records lost: the commit says so.
+  // The gap commit must state that sequence numbers were skipped but no changes were lost.
   const auto log = git(daemon_.history_dir(), "log --format=%B main").out;
   EXPECT_NE(log.find("Reason: journal and checkpoints were lost"), std::string::npos);
   EXPECT_NE(log.find("Missing-Changes: 0\n"), std::string::npos);
-  // And once more from what it has now.
+  // The restored state must survive another restart.
   const auto again = dump();
   daemon_.restart();
   EXPECT_EQ(difference(again, dump()), "");
 }
 
-TEST_P(Recovery, AfterLossOfBoth_TheInitialTree) {
+TEST_P(Recovery, AfterLossOfJournalAndHistory_StartsWithInitialTree) {
   fill("/a");
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());
@@ -288,12 +294,13 @@ TEST_P(Recovery, AfterLossOfBoth_TheInitialTree) {
   daemon_.restart();
   const auto after = dump();
   EXPECT_EQ(after.at("/").children, std::vector<std::string>{"tool"});
-  EXPECT_EQ(after.size(), 5U);  // "/", "/tool", "/tool/xenstored" and the special nodes
+  EXPECT_EQ(after.size(), 5U);  // "/", "/tool", "/tool/xenstored" and the two special nodes.
   expect_it_goes_on(0);
 }
 
-// The state was replaced by that of the older history, since that had the higher numbers.
-TEST_P(Recovery, Bug_AStoreThatWasKeptWithoutHistoryIsNotReplacedByAnOlderOne) {
+// Regression test: the state was replaced with that of the older history, which had higher sequence
+// numbers.
+TEST_P(Recovery, Bug_StaleHistoryDoesNotReplaceNewerState) {
   fill("/a");
   fill("/old");
   catch_up();
@@ -310,7 +317,7 @@ TEST_P(Recovery, Bug_AStoreThatWasKeptWithoutHistoryIsNotReplacedByAnOlderOne) {
   const auto before = dump();
   ASSERT_FALSE(before.contains("/old"));
   daemon_.options().args = args;
-  // Killed at once, before history could take note of anything, or not.
+  // Twice, kill the daemon before the history can record anything. Then let the history catch up.
   for (const bool at_once : {true, true, false}) {
     const auto mark = daemon_.output().size();
     daemon_.restart();
@@ -327,8 +334,9 @@ TEST_P(Recovery, Bug_AStoreThatWasKeptWithoutHistoryIsNotReplacedByAnOlderOne) {
   expect_it_goes_on(highest_generation(after));
 }
 
-// With the same numbers and records of its own, the history would have been fed what does not fit.
-TEST_P(Recovery, AHistoryOfAnotherTimeWithLowerNumbersGoesOnFromTheState) {
+// The new journal reuses the history's sequence numbers for different records, so its records must
+// not be appended to the history as if they continued it.
+TEST_P(Recovery, StaleHistoryWithLowerSeqContinuesFromCurrentState) {
   {
     auto one = client();
     ASSERT_EQ(write(one, "/old", "1"), "");
@@ -349,7 +357,7 @@ TEST_P(Recovery, AHistoryOfAnotherTimeWithLowerNumbersGoesOnFromTheState) {
   EXPECT_NE(log.find("Reason: history was disabled"), std::string::npos);
 }
 
-TEST_P(Recovery, AHistoryThatWasOffForAWhileHasWhatHappenedMeanwhile) {
+TEST_P(Recovery, HistoryRecordsChangesMadeWhileDisabled) {
   fill("/a");
   catch_up();
   const auto args = daemon_.options().args;
@@ -368,7 +376,7 @@ TEST_P(Recovery, AHistoryThatWasOffForAWhileHasWhatHappenedMeanwhile) {
   EXPECT_NE(log.find(" create /a/meanwhile"), std::string::npos) << log;
 }
 
-TEST_P(Recovery, DamagedMiddleOfTheJournal_ServesReadsRefusesWritesTouchesNothing) {
+TEST_P(Recovery, DamagedJournal_ServesReadOnlyAndLeavesFilesUnchanged) {
   fill("/a");
   catch_up();
   daemon_.kill9();
@@ -384,7 +392,7 @@ TEST_P(Recovery, DamagedMiddleOfTheJournal_ServesReadsRefusesWritesTouchesNothin
   {
     auto one = client();
     const auto after = dump_store(one);
-    EXPECT_TRUE(after.contains("/a/dir0/k40"));  // written at the beginning
+    EXPECT_TRUE(after.contains("/a/dir0/k40"));  // Written before the damaged record.
     EXPECT_EQ(write(one, "/a/refused", "x"), "EIO");
     EXPECT_EQ(one.call(support::kRm, zstrings({"/a"})).error(), "EIO");
     const auto id = static_cast<std::uint32_t>(
@@ -396,13 +404,13 @@ TEST_P(Recovery, DamagedMiddleOfTheJournal_ServesReadsRefusesWritesTouchesNothin
     expect_said_since(mark, "error");
     expect_said_since(mark, segment.filename().string());
   }
-  std::this_thread::sleep_for(std::chrono::milliseconds(600));  // housekeeping has run twice
+  std::this_thread::sleep_for(std::chrono::milliseconds(600));  // Let housekeeping run twice.
   stop_cleanly();
   EXPECT_EQ(files_named(daemon_.journal_dir(), ""), names);
   EXPECT_EQ(content(segment), damaged);
 }
 
-TEST_P(Recovery, DamagedJournal_SaysWhatAStartWithoutItWouldHave) {
+TEST_P(Recovery, DamagedJournal_LogsEffectOfRemovingIt) {
   fill("/a");
   catch_up();
   daemon_.kill9();
@@ -421,14 +429,14 @@ TEST_P(Recovery, DamagedJournal_SaysWhatAStartWithoutItWouldHave) {
        "the store will start empty, or from the history with --on-reboot restore");
   says({"--history", "off"},
        "the store will start empty because there is no history to restore it from");
-  // And so it is.
+  // Check that the last message is correct.
   daemon_.kill9();
   fs::remove_all(daemon_.journal_dir());
   daemon_.restart();
   EXPECT_FALSE(dump().contains("/a"));
 }
 
-TEST_P(Recovery, DamagedNewestCheckpoint_TheOlderOneAndTheSegments) {
+TEST_P(Recovery, DamagedNewestCheckpoint_FallsBackToOlderCheckpoint) {
   fill("/a");
   stop_cleanly();
   daemon_.restart();
@@ -451,10 +459,10 @@ INSTANTIATE_TEST_SUITE_P(Kinds, Recovery,
                                          Kind{"Disk", "/tmp", "disk"}),
                          [](const auto& info) { return info.param.name; });
 
-// --durability memory: what history has is what survives.
+// With --durability memory, a kill loses everything that is not yet in the history.
 class MemoryRecovery : public Recovery {};
 
-TEST_P(MemoryRecovery, AfterEachKill9_TheNewestCommitNotAnOlderCheckpoint) {
+TEST_P(MemoryRecovery, AfterKill9_RestoresLatestCommitInsteadOfOlderCheckpoint) {
   fill("/a");
   std::uint64_t highest = 0;
   for (int i = 0; i < 3; ++i) {

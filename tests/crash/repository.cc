@@ -85,7 +85,8 @@ std::string fsck(const std::string& repository) {
     const auto outcome = git(repository, "fsck --full --strict --no-dangling --no-progress");
     if (outcome.exit_code == 0 && outcome.out.empty()) return "";
     if (std::ranges::includes(pack_indexes(repository), packs)) {
-      return "git fsck ended with " + std::to_string(outcome.exit_code) + ": " + outcome.out;
+      return "git fsck exited with status " + std::to_string(outcome.exit_code) + ": " +
+             outcome.out;
     }
   }
 }
@@ -100,9 +101,9 @@ std::string compare_with_history(const std::string& repository, const StoreDump&
   std::vector<std::string> missing;
   const auto loaded = store::load_tree_from_history(repository, perms, tree, missing);
   if (!loaded) return "load_tree_from_history: " + loaded.error().message;
-  if (!missing.empty()) return "history does not have the value of " + missing.front();
+  if (!missing.empty()) return "the history is missing the value of " + missing.front();
   if (auto text = difference(dump, dump_tree(tree), false); !text.empty()) {
-    return "in history, " + text;
+    return "the history differs from the store: " + text;
   }
   if (spot.empty()) return "";
   const bool directory =
@@ -110,7 +111,7 @@ std::string compare_with_history(const std::string& repository, const StoreDump&
   const std::string file = spot.substr(1) + (directory ? "/.value" : "");
   const auto shown_value = git(repository, "show main:" + file);
   if (shown_value.exit_code != 0 || shown_value.out != dump.at(spot).value + "\n") {
-    return "git show main:" + file + " says " + shown(shown_value.out);
+    return "git show main:" + file + " printed " + shown(shown_value.out);
   }
   return "";
 }

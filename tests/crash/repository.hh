@@ -1,4 +1,4 @@
-// The history repository as stock git and the store's own reader see it.
+// Helpers for inspecting a history repository with stock git and with the store's history reader.
 #pragma once
 
 #include <set>
@@ -10,26 +10,31 @@ namespace vxs::test {
 
 struct GitOutcome {
   int exit_code = -1;
-  std::string out;  // stdout and stderr
+  std::string out;  // Combined stdout and stderr.
 };
 
-// `git --git-dir=<repository> <arguments>` by a shell; quote what needs it.
+// Runs `git --git-dir=<repository> <arguments>` through a shell. The caller must quote the
+// arguments.
 GitOutcome git(const std::string& repository, const std::string& arguments);
 
-// The commit `main` names; "" before the first.
+// Returns the commit ID of `main`, or "" if there are no commits yet.
 std::string main_head(const std::string& repository);
-// All commits that `main` reaches, or reached before it went on from `minutes` at an epoch's end
-// (docs/reference/git-format.md): on a small disk an epoch ends after some thousand writes.
+// Returns all commits reachable from `main` or refs/epochs/*. When an epoch ends, `main` continues
+// from `rollup/1m` and no longer reaches that epoch's commits (docs/reference/git-format.md). On a
+// small disk this happens after a few thousand writes.
 std::set<std::string> history_commits(const std::string& repository);
 
-// "" if `git fsck --full --strict` finds nothing to say; else what it says. Objects that nothing
-// names are no finding: a kill between a pack and its ref leaves some, as in any git. A complaint
-// counts only if no pack went meanwhile (docs/reference/git-format.md, "What an operator may run here").
+// Runs `git fsck --full --strict` and returns its complaints, or "". Dangling objects are ignored,
+// because a kill between writing a pack and updating the ref leaves some behind. The check is
+// retried if it fails while a pack is being deleted (see docs/reference/git-format.md).
 std::string fsck(const std::string& repository);
 
-// "" if the tree at the head of `main` is the one in the dump (values, permissions, order of
-// children; generations are not in Git). By store::load_tree_from_history and, for `spot` (a path
-// outside fan-out, "" for none), by `git show`.
+// Returns "" if the tree at the head of `main` matches `dump` in values, permissions and child
+// order. Otherwise describes the difference. Generations are not stored in Git and are not
+// compared.
+//
+// The tree is read with store::load_tree_from_history(). If `spot_check_path` is not empty, that
+// node is also read with `git show`; it must not be in a fanned-out directory.
 std::string compare_with_history(const std::string& repository, const StoreDump& dump,
                                  const std::string& spot = "");
 

@@ -1,6 +1,7 @@
-// Restarts the daemon again and again below one supervisor, with clients and guests that stay, and
-// compares what both hold: nothing may grow with the number of restarts. Exit 0; 1 if something
-// did; 2 if it could not be seen.
+// Leak test that repeatedly kills the daemon under one supervisor while clients and guests stay
+// connected. The resource usage of both processes must not grow with the number of restarts.
+//
+// Exit status: 0 on success, 1 if a leak was found, 2 if the test could not run.
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdio>
@@ -34,11 +35,11 @@ struct Options {
   unsigned guests = 4;
 };
 
-/// Restarts before the first look: what is made once is made then.
+/// Number of restarts before the baseline sample, so that it includes one-off allocations.
 constexpr unsigned kWarmUp = 8;
 
-/// How much more there may be after all restarts than after the first ones: what differs from one
-/// moment to the next (files of the history, pages of an allocator), not what each restart adds.
+/// Allowed growth over the baseline. This covers normal fluctuation (open history files, allocator
+/// pages), but not a leak on each restart.
 constexpr Held kSupervisorSlack{
     .descriptors = 0, .mappings = 2, .resident_kb = 512, .proportional_kb = 512};
 constexpr Held kDaemonSlack{
@@ -69,7 +70,7 @@ class Stage {
       const std::string path = "/client/" + std::to_string(i);
       ask(client, kWrite, zstrings({path}) + "0");
       ask(client, kWatch, zstrings({path + "/watched", "token"}));
-      // One that stays open, of a few requests.
+      // Leave a small transaction open.
       const auto tx =
           static_cast<std::uint32_t>(std::stoul(ask(client, kTransactionStart, zstrings({""}))));
       ask(client, kWrite, zstrings({path + "/open"}) + "not committed", tx);
@@ -84,12 +85,12 @@ class Stage {
       ask(clients_[i], kWrite, zstrings({path}) + std::to_string(number));
     }
     for (auto& guest : guests_) ask(guest, kRead, zstrings({"domid-of-nobody"}), 0, "ENOENT");
-    // Those that come and go leave nothing.
+    // Short-lived connections must not leak either.
     WireClient passing(process_.socket_path());
     ask(passing, kWatch, zstrings({"/passing", "token"}));
   }
 
-  /// At rest: history has everything, and nobody has anything to do.
+  /// Waits until the history has caught up and the daemon is idle, then takes a sample.
   Sample look() {
     for (int i = 0; i < 3000; ++i) {
       WireClient asking(process_.socket_path());
@@ -99,7 +100,7 @@ class Stage {
       }
       std::this_thread::sleep_for(10ms);
     }
-    std::this_thread::sleep_for(600ms);  // its housekeeping
+    std::this_thread::sleep_for(600ms);  // Let housekeeping run.
     return look_now();
   }
 
@@ -107,7 +108,8 @@ class Stage {
     Sample sample;
     const auto supervisor = held_by(process_.pid());
     const auto daemon_held = held_by(process_.daemon());
-    if (!supervisor || !daemon_held) throw std::runtime_error("a process is missing");
+    if (!supervisor || !daemon_held)
+      throw std::runtime_error("the supervisor or the daemon is not running");
     sample.supervisor = *supervisor;
     sample.daemon = *daemon_held;
     sample.session_area_kb = session_area_kb(process_.pid());
@@ -125,7 +127,8 @@ class Stage {
     const Frame reply = client.call(type, payload, tx);
     (void)client.take_events();
     if (reply.error() != error) {
-      throw std::runtime_error(type_name(type) + " was answered " + reply.error());
+      throw std::runtime_error(type_name(type) +
+                               " returned an unexpected result: " + reply.error());
     }
     return std::string(reply.payload.c_str());
   }
@@ -140,7 +143,7 @@ void print(unsigned restarts, const Sample& sample) {
   const auto held = [](const Held& one) {
     return std::to_string(one.descriptors) + " descriptors, " + std::to_string(one.mappings) +
            " mappings, " + std::to_string(one.resident_kb) + " KB resident (" +
-           std::to_string(one.proportional_kb) + " of its own)";
+           std::to_string(one.proportional_kb) + " KB PSS)";
   };
   std::printf("after %u restarts: supervisor %s; daemon %s; session area %lld KB; %llu segments\n",
               restarts, held(sample.supervisor).c_str(), held(sample.daemon).c_str(),
@@ -149,19 +152,19 @@ void print(unsigned restarts, const Sample& sample) {
   (void)std::fflush(stdout);
 }
 
-/// A line for each thing of which there is too much.
+/// Returns one line for each resource that grew by more than `slack`.
 std::string growth(const char* who, const Held& first, const Held& last, const Held& slack) {
   std::string lines;
   const auto compare = [&](const char* what, std::int64_t Held::*member) {
     if (last.*member <= first.*member + slack.*member) return;
-    lines += std::string("GREW: ") + what + " of the " + who + " from " +
-             std::to_string(first.*member) + " to " + std::to_string(last.*member) + ", " +
-             std::to_string(slack.*member) + " more were allowed\n";
+    lines += std::string("LEAK: ") + what + " of the " + who + " grew from " +
+             std::to_string(first.*member) + " to " + std::to_string(last.*member) +
+             " (allowed growth: " + std::to_string(slack.*member) + ")\n";
   };
   compare("descriptors", &Held::descriptors);
   compare("mappings", &Held::mappings);
   compare("KB resident", &Held::resident_kb);
-  compare("KB of its own", &Held::proportional_kb);
+  compare("KB PSS", &Held::proportional_kb);
   return lines;
 }
 
@@ -177,8 +180,8 @@ int compare(Stage& stage, const Options& options) {
     last = stage.look();
     print(kWarmUp + i, last);
   }
-  // A leak stays. The client that asked last and the packs that history joins are let go of, which
-  // takes a busy machine a while.
+  // Retry, because only persistent growth is a leak. On a loaded machine it takes a while to
+  // release the last status connection and the packs that are being compacted.
   std::string grown;
   bool any = !eventually([&] {
     last = stage.look_now();
@@ -189,18 +192,18 @@ int compare(Stage& stage, const Options& options) {
   std::printf("%s", grown.c_str());
   if (last.session_area_kb > first.session_area_kb + kSessionAreaSlackKb) {
     any = true;
-    std::printf("GREW: the session area\n");
+    std::printf("LEAK: the session area grew\n");
   }
   if (last.daemon.of_packs > kMostOfPacks) {
     any = true;
-    std::printf("GREW: what the daemon has of packs\n");
+    std::printf("LEAK: the daemon has too many pack files open or mapped\n");
   }
-  // Each restart leaves a segment; checkpoints cover them.
+  // Each restart adds a segment, but checkpoints allow old segments to be deleted.
   if (last.segments > 100) {
     any = true;
-    std::printf("GREW: the journal's files\n");
+    std::printf("LEAK: too many journal segments\n");
   }
-  if (any) std::printf("The daemons said:\n%s\n", stage.output().c_str());
+  if (any) std::printf("Daemon output:\n%s\n", stage.output().c_str());
   return any ? 1 : 0;
 }
 
@@ -209,7 +212,7 @@ int run(const Options& options) {
   try {
     return compare(stage, options);
   } catch (const std::exception&) {
-    std::printf("The daemons said:\n%s\n", stage.output().c_str());
+    std::printf("Daemon output:\n%s\n", stage.output().c_str());
     throw;
   }
 }
@@ -217,7 +220,7 @@ int run(const Options& options) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  CLI::App app("Restarts vxenstored (kill -9) many times, and looks for what it leaks");
+  CLI::App app("Repeatedly kill and restart vxenstored, and check for resource leaks");
   Options options;
   app.add_option("--restarts", options.restarts)->check(CLI::Range(1, 1'000'000));
   app.add_option("--clients", options.clients)->check(CLI::Range(0, 1000));

@@ -1,4 +1,4 @@
-// What happens while the daemon stops is kept like everything before it.
+// Tests that changes made during a clean shutdown are as durable as earlier ones.
 #include <gtest/gtest.h>
 
 #include <chrono>
@@ -15,12 +15,13 @@
 namespace vxs::support {
 namespace {
 
-// Domains that ended while the history was brought up to date were recorded and never flushed: the
-// last checkpoint was not written.
-TEST(Shutdown, Bug_WhatHappensWhileHistoryIsPumpedIsFlushed) {
+// Regression test: domains that were destroyed while the history was catching up produced records
+// that were never flushed, so the final checkpoint was not written.
+TEST(Shutdown, Bug_FlushesRecordsAddedWhileHistoryCatchesUp) {
   constexpr std::uint32_t kGuests = 60;
   FakeMachine machine;
-  const TempDir journal("/dev/shm");  // because a stop waits only two seconds for a slow disk
+  // Use a tmpfs, because shutdown waits only two seconds for a slow disk.
+  const TempDir journal("/dev/shm");
   VxenstoredProcess daemon({.args = {"--durability", "disk", "--journal-dir", journal.path()},
                             .machine = machine.dir()});
   {

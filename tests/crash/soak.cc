@@ -27,13 +27,13 @@ void write(WireClient& client, const std::string& path, const std::string& value
   if (reply.is_error()) throw std::runtime_error("WRITE " + path + ": " + reply.error());
 }
 
-// Waits until the repository has everything; returns how long that took.
+// Waits until the history has caught up. Returns the time taken in milliseconds.
 double catch_up(WireClient& client) {
   const auto begin = Clock::now();
   if (!support::eventually(
           [&] { return status_number(client, "history-seq") >= status_number(client, "seq"); })) {
-    throw std::runtime_error("history stays at Seq " + status_value(client, "history-seq") +
-                             " of " + status_value(client, "seq") + " (" +
+    throw std::runtime_error("the history is stuck at #" + status_value(client, "history-seq") +
+                             " of #" + status_value(client, "seq") + " (" +
                              status_value(client, "history") + ")");
   }
   return std::chrono::duration<double, std::milli>(Clock::now() - begin).count();
@@ -84,7 +84,7 @@ void Soak::load_and_kill() {
   if (below(4) == 0) remember_head();
   shared_.killing = true;
   if (below(10) == 0) {
-    // In the middle of an orderly end.
+    // Kill the daemon during a clean shutdown.
     ++kills_in_shutdown_;
     (void)daemon_.terminate(std::chrono::milliseconds(below(60)));
   } else {
@@ -101,7 +101,7 @@ void Soak::load_and_kill() {
 void Soak::restart() {
   const auto patience = daemon_.options().start_timeout;
   while (below(6) == 0) {
-    // In the middle of recovery: whoever waits for it gives up early, and kills it.
+    // Kill the daemon during recovery by using a very short start timeout.
     daemon_.options().start_timeout = std::chrono::milliseconds(below(40));
     try {
       daemon_.restart();
@@ -119,9 +119,10 @@ void Soak::restart() {
 void Soak::verify() {
   WireClient client(daemon_.socket_path());
   const auto seq = status_number(client, "seq");
-  // With `memory` the numbers of a life that left nothing anywhere may come again.
+  // With --durability memory, sequence numbers may be reused if the previous run persisted nothing.
   if (options_.durability == "memory" ? seq < last_seq_ : seq <= last_seq_) {
-    throw std::runtime_error("Seq " + std::to_string(seq) + " after " + std::to_string(last_seq_));
+    throw std::runtime_error("sequence number " + std::to_string(seq) + " does not advance from " +
+                             std::to_string(last_seq_));
   }
   last_seq_ = seq;
   for (const auto& one : clients_) {
@@ -136,7 +137,7 @@ void Soak::verify() {
   if (value < least || value > most) {
     throw std::runtime_error("/soak/shared is " + std::to_string(value) + " after " +
                              std::to_string(least) + " acknowledged increments and " +
-                             std::to_string(shared_.increments_open) + " under way");
+                             std::to_string(shared_.increments_open) + " in flight");
   }
   shared_.increments = value;
   shared_.increments_open = 0;
@@ -153,7 +154,7 @@ void Soak::check_repository() {
   for (const auto& head : heads_) {
     if (!commits.contains(head)) {
       throw std::runtime_error("commit " + head +
-                               " was main's head once and is not reached any more");
+                               " was the head of main but is no longer reachable");
     }
   }
   const auto dump = dump_store(client);
@@ -167,11 +168,11 @@ std::string Soak::statistics() const {
   char line[512];
   (void)std::snprintf(
       line, sizeof line,
-      "%zu kills (%d more in recovery, %d of them in shutdown), %llu acknowledged changes "
-      "verified, "
-      "%llu conflicts, %d checks of the repository with %zu heads seen, restart median %.0f ms max "
-      "%.0f ms, history caught up within %.0f ms",
-      sorted.size(), kills_in_recovery_, kills_in_shutdown_,
+      "%zu kills (%d during shutdown) plus %d during recovery, "
+      "%llu acknowledged changes verified, %llu conflicts, "
+      "%d repository checks covering %zu heads, restart time median %.0f ms, max %.0f ms, "
+      "history caught up within %.0f ms",
+      sorted.size(), kills_in_shutdown_, kills_in_recovery_,
       static_cast<unsigned long long>(verified_),
       static_cast<unsigned long long>(shared_.conflicts.load()), checks_, heads_.size(),
       sorted.empty() ? 0 : sorted[sorted.size() / 2], sorted.empty() ? 0 : sorted.back(),

@@ -1,4 +1,4 @@
-// Kill, restart, verify: the soak's one loop.
+// The main loop of kill_soak: apply load, kill the daemon, restart it and verify its state.
 #pragma once
 
 #include <chrono>
@@ -17,11 +17,11 @@ class Soak {
  public:
   explicit Soak(const SoakOptions& options);
 
-  // All kills. Throws std::runtime_error with what was lost or is broken.
+  // Runs all iterations. Throws std::runtime_error if data was lost or corrupted.
   void run();
-  // "50 kills, 12345 acknowledged changes verified, …"
+  // Returns a summary such as "50 kills, 12345 acknowledged changes verified, ...".
   [[nodiscard]] std::string statistics() const;
-  // What the daemon printed, for a failure's report.
+  // Returns the daemon's output, for failure reports.
   [[nodiscard]] std::string output() const { return daemon_.output(); }
 
  private:
@@ -40,7 +40,7 @@ class Soak {
   SharedLoad shared_;
   std::vector<std::unique_ptr<LoadClient>> clients_;
   support::VxenstoredProcess daemon_;
-  std::set<std::string> heads_;  // commits that `main` once named
+  std::set<std::string> heads_;  // Commits that have been the head of `main`.
   std::uint64_t last_seq_ = 0;
   std::uint64_t verified_ = 0;
   int kills_in_recovery_ = 0, kills_in_shutdown_ = 0, checks_ = 0;

@@ -7,18 +7,21 @@
 namespace vxs::test {
 
 int parse_soak_options(int argc, char** argv, SoakOptions& options) {
-  CLI::App app("Kills vxenstored with -9 again and again, and verifies what it acknowledged");
-  app.add_option("--kills", options.kills, "how often")->check(CLI::Range(1, 1'000'000));
-  app.add_option("--seed", options.seed, "0: another one each time");
+  CLI::App app(
+      "Repeatedly kill vxenstored under load and verify that no acknowledged write is lost");
+  app.add_option("--kills", options.kills, "Set the number of kills")
+      ->check(CLI::Range(1, 1'000'000));
+  app.add_option("--seed", options.seed, "Set the random seed (0 selects one at random)");
   app.add_option("--durability", options.durability)
       ->check(CLI::IsMember({"process", "disk", "memory"}));
   app.add_option("--journal", options.journal,
-                 "the directory in which state and journal lie: on a tmpfs segments are mapped")
+                 "Store the state and journal under this directory (memory-mapped on a tmpfs)")
       ->check(CLI::ExistingDirectory);
   app.add_option("--clients", options.clients)->check(CLI::Range(1, 64));
-  app.add_option("--check-every", options.check_every, "kills between two checks of the repository")
+  app.add_option("--check-every", options.check_every, "Check the history repository every N kills")
       ->check(CLI::Range(1, 1'000'000));
-  app.add_option("--longest-ms", options.longest_ms, "longest time between a start and its kill")
+  app.add_option("--max-uptime-ms", options.longest_ms,
+                 "Kill each daemon after at most this many milliseconds of load")
       ->check(CLI::Range(1, 60'000));
   try {
     app.parse(argc, argv);

@@ -1,4 +1,4 @@
-// The command line of kill_soak.
+// Command-line options of kill_soak.
 #pragma once
 
 #include <cstdint>
@@ -8,15 +8,17 @@ namespace vxs::test {
 
 struct SoakOptions {
   int kills = 50;
-  std::uint64_t seed = 0;  // 0: another one each time
+  std::uint64_t seed = 0;  // 0 selects a random seed.
   std::string durability = "process";
-  std::string journal = "/dev/shm";  // state and journal lie below it: mapped there, else pwrite
+  // Parent of the state and journal directories. Segments are memory-mapped on a tmpfs and written
+  // with pwrite() elsewhere.
+  std::string journal = "/dev/shm";
   int clients = 4;
   int check_every = 10;
   int longest_ms = 250;
 };
 
-// The exit code if the program has to end now, else -1.
+// Returns -1 on success, or the exit status if the program should exit (--help or a usage error).
 int parse_soak_options(int argc, char** argv, SoakOptions& options);
 
 }  // namespace vxs::test

@@ -1,5 +1,6 @@
-// SIGTERM harms no guest: the daemon and its supervisor end in order, and the next start goes on
-// where they ended. The guests are this process, in the middle of everything.
+// Tests that a clean shutdown is transparent to guests. SIGTERM stops the daemon and its
+// supervisor, and the next start resumes each ring. The test process acts as guests that have
+// requests, replies, events and transactions in flight.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/wait.h>
@@ -48,9 +49,10 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     connect();
   }
   void TearDown() override {
-    // In order: a daemon whose supervisor is killed starts another one, and both would stay.
+    // Shut down cleanly. If the supervisor were killed, the daemon would start a new one and both
+    // would outlive the test.
     (void)process_.terminate();
-    if (HasFailure()) std::printf("the daemons said:\n%s\n", process_.output().c_str());
+    if (HasFailure()) std::printf("daemon output:\n%s\n", process_.output().c_str());
   }
 
   void connect() { dom0_.emplace(process_.socket_path()); }
@@ -67,7 +69,7 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     });
   }
 
-  // SIGTERM to the supervisor, and the end of both.
+  // Sends SIGTERM to the supervisor and waits for it and the daemon to exit.
   void stop() {
     const auto status = process_.terminate();
     ASSERT_TRUE(status && WIFEXITED(*status));
@@ -84,14 +86,14 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     children >> daemon;
     return daemon;
   }
-  // The daemon that runs dies when it comes by the point.
+  // Arms a crash point in the running daemon.
   void die_at(const std::string& point) {
     const std::string program = built("/daemon/vxenstored");
     ASSERT_TRUE(kept::set_crash_point(daemon(), program, kept::crash_points_of(program).at(point)));
   }
 
-  // Untaken replies of which the ring holds a part of the first, the beginning of a request that
-  // never fits the ring, an event behind all that, and an open transaction.
+  // Leaves the guest with unread replies (only part of the first fits in the ring), a partly sent
+  // request that is larger than the ring, a queued watch event and an open transaction.
   void begin_everything(FakeGuest& guest, const std::string& name) {
     const std::string home = "/local/domain/" + std::to_string(guest.domid());
     ASSERT_EQ(write(*dom0_, home + "/large", large_), "");
@@ -129,14 +131,16 @@ class StoppedRings : public testing::TestWithParam<const char*> {
     EXPECT_EQ(end(guest, tx_), "");
     EXPECT_EQ(read(guest, "in/" + name), "it");
     EXPECT_EQ(guest.call(support::kWatch, zstrings({"watched" + name, "token"})).error(), "EEXIST");
-    EXPECT_FALSE(guest.receive(20ms).has_value()) << "one reply too many";
+    EXPECT_FALSE(guest.receive(20ms).has_value()) << "unexpected extra reply";
     EXPECT_EQ(guest.page().get(GuestPage::kError), 0U);
   }
 
   const std::string large_ = std::string(4000, 'l');
-  const std::string most_ = std::string(1900, 'm');  // of what a guest may write
+  // Close to the largest value that a guest may write.
+  const std::string most_ = std::string(1900, 'm');
   support::TempDir control_dir_;
-  const std::string control_ = control_dir_.path() + "/point";  // for the next start
+  // Names the crash point for the next start.
+  const std::string control_ = control_dir_.path() + "/point";
   support::FakeMachine machine_;
   support::VxenstoredProcess process_;
   std::optional<WireClient> dom0_;
@@ -145,7 +149,7 @@ class StoppedRings : public testing::TestWithParam<const char*> {
   std::uint32_t tx_ = 0;
 };
 
-TEST_P(StoppedRings, AGuestGoesOnWithAllThatWasUnderWay) {
+TEST_P(StoppedRings, PreservesInFlightGuestState) {
   FakeGuest& guest = add_guest(1);
   FakeGuest& idle = add_guest(2);
   for (const std::string round : {"1", "2", "3"}) {
@@ -158,7 +162,7 @@ TEST_P(StoppedRings, AGuestGoesOnWithAllThatWasUnderWay) {
   }
 }
 
-TEST_P(StoppedRings, ADaemonThatIsKilledWhileItStopsCostsNothing) {
+TEST_P(StoppedRings, CrashDuringShutdownLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"events-queued", "checkpoint-written", "checkpoint-renamed"}) {
     SCOPED_TRACE(point);
@@ -172,8 +176,9 @@ TEST_P(StoppedRings, ADaemonThatIsKilledWhileItStopsCostsNothing) {
   }
 }
 
-// What was saved is used once: a start that nobody knows of has not used it.
-TEST_P(StoppedRings, AStartThatDiesBeforeItIsRecordedCostsNothing) {
+// Saved ring state is restored only once, but a start that crashes before it is recorded in the
+// journal does not count.
+TEST_P(StoppedRings, CrashBeforeStartIsRecordedLosesNothing) {
   FakeGuest& guest = add_guest(1);
   for (const std::string point : {"start-state-recovered", "start-rings-restored"}) {
     SCOPED_TRACE(point);
@@ -181,7 +186,8 @@ TEST_P(StoppedRings, AStartThatDiesBeforeItIsRecordedCostsNothing) {
     if (HasFatalFailure()) return;
     stop();
     std::ofstream(control_) << point;
-    EXPECT_THROW(process_.restart(), std::runtime_error) << "who never served is not started again";
+    EXPECT_THROW(process_.restart(), std::runtime_error)
+        << "a daemon that never became ready must not be restarted";
     start();
     end_everything(guest, point);
   }
@@ -190,13 +196,13 @@ TEST_P(StoppedRings, AStartThatDiesBeforeItIsRecordedCostsNothing) {
 INSTANTIATE_TEST_SUITE_P(Durability, StoppedRings, testing::Values("process", "disk"),
                          [](const auto& one) { return std::string(one.param); });
 
-// Their sessions are private to the daemon.
+// With --preserve-connections off, sessions are stored in the daemon's private memory.
 class VolatileRings : public StoppedRings {
  protected:
   VolatileRings() : StoppedRings("off") {}
 };
 
-TEST_P(VolatileRings, AGuestGoesOnAfterAnOrderlyEnd) {
+TEST_P(VolatileRings, PreservesGuestStateAcrossCleanShutdown) {
   FakeGuest& guest = add_guest(1);
   begin_everything(guest, "it");
   if (HasFatalFailure()) return;
@@ -205,8 +211,8 @@ TEST_P(VolatileRings, AGuestGoesOnAfterAnOrderlyEnd) {
   end_everything(guest, "it");
 }
 
-// Nothing is left of a session after a kill, and so nothing of it may seem to be.
-TEST_P(VolatileRings, Bug_AnOldTransactionIsNotTakenForANewOne) {
+// A kill discards the session, so IDs of old transactions must not become valid again.
+TEST_P(VolatileRings, Bug_OldTransactionIdIsInvalidAfterKill) {
   FakeGuest& guest = add_guest(1);
   for (int round = 0; round < 4; ++round) {
     const std::uint32_t old = begin(guest);

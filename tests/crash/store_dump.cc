@@ -22,7 +22,7 @@ struct Listing {
   std::vector<std::string> names;
 };
 
-// The whole list by DIRECTORY_PART; nothing if the node is missing.
+// Lists all children with DIRECTORY_PART. Returns nullopt if the node does not exist.
 std::optional<Listing> list_children(WireClient& client, const std::string& path) {
   std::string list;
   while (true) {
@@ -54,7 +54,7 @@ StoreDump dump_store(WireClient& client, const std::string& root) {
     auto listing = list_children(client, path);
     if (!listing) {
       if (path == root) return dump;
-      throw std::runtime_error(path + " is listed and missing");
+      throw std::runtime_error(path + " is listed by its parent but does not exist");
     }
     for (const auto& name : listing->names) {
       todo.push_back(path == "/" ? path + name : path + "/" + name);
@@ -76,7 +76,7 @@ StoreDump dump_store(WireClient& client, const std::string& root) {
 std::string difference(const StoreDump& before, const StoreDump& after, bool generations) {
   for (const auto& [path, node] : before) {
     const auto found = after.find(path);
-    if (found == after.end()) return path + " is gone";
+    if (found == after.end()) return path + " is missing";
     const DumpedNode& other = found->second;
     if (node.value != other.value) {
       return path + ": value " + shown(node.value) + " is now " + shown(other.value);
@@ -84,14 +84,14 @@ std::string difference(const StoreDump& before, const StoreDump& after, bool gen
     if (node.perms != other.perms) {
       return path + ": permissions " + shown(node.perms) + " are now " + shown(other.perms);
     }
-    if (node.children != other.children) return path + ": other children, or in another order";
+    if (node.children != other.children) return path + ": the children or their order differ";
     if (generations && node.generation != other.generation) {
       return path + ": generation " + std::to_string(node.generation) + " is now " +
              std::to_string(other.generation);
     }
   }
   for (const auto& [path, node] : after) {
-    if (!before.contains(path)) return path + " is new";
+    if (!before.contains(path)) return path + " is unexpected";
   }
   return "";
 }
@@ -108,7 +108,7 @@ std::string status_value(WireClient& client, const std::string& key) {
 
 std::uint64_t status_number(WireClient& client, const std::string& key) {
   const std::string value = status_value(client, key);
-  if (value.empty()) throw std::runtime_error("vxs-status has no " + key);
+  if (value.empty()) throw std::runtime_error("missing key in vxs-status: " + key);
   return std::stoull(value);
 }
 

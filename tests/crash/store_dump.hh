@@ -1,4 +1,4 @@
-// Everything a client can see of the store, for comparing what was with what is.
+// Snapshots of all client-visible store state, for comparisons across a restart.
 #pragma once
 
 #include <cstdint>
@@ -12,25 +12,28 @@ namespace vxs::test {
 
 struct DumpedNode {
   std::string value;
-  std::string perms;                  // as GET_PERMS answers: "n0\0r5\0"
-  std::uint64_t generation = 0;       // of DIRECTORY_PART (B6); 0 for special nodes
-  std::vector<std::string> children;  // in the order listed (B5)
+  std::string perms;                  // As returned by GET_PERMS: "n0\0r5\0".
+  std::uint64_t generation = 0;       // From DIRECTORY_PART (B6); 0 for special nodes.
+  std::vector<std::string> children;  // In listing order (B5).
   friend bool operator==(const DumpedNode&, const DumpedNode&) = default;
 };
 using StoreDump = std::map<std::string, DumpedNode>;
 
-// `root` and everything below it; with "/" also the special nodes. Empty if `root` is missing.
-// Throws WireError, and std::runtime_error for an error reply that has no business there.
+// Dumps the subtree at `root`, including the special nodes if `root` is "/". The result is empty if
+// `root` does not exist. Throws WireError, or std::runtime_error on an unexpected error reply.
 StoreDump dump_store(support::WireClient& client, const std::string& root = "/");
 
-// Where two dumps differ, in words; "" if they do not. Generations count if `generations` is set.
+// Describes the first difference between two dumps, or returns "" if they are equal. Generations
+// are only compared if `compare_generations` is set.
 std::string difference(const StoreDump& before, const StoreDump& after, bool generations = true);
 
-// A line of CONTROL vxs-status; "" if there is no such key.
+// Returns the value of `key` from CONTROL vxs-status. If the key is missing, status_value() returns
+// "" and status_number() throws std::runtime_error.
 std::string status_value(support::WireClient& client, const std::string& key);
 std::uint64_t status_number(support::WireClient& client, const std::string& key);
 
-// Bytes for a message: everything but letters, digits and '/' as \xHH, shortened.
+// Quotes `bytes` for an error message, truncated to 60 bytes. Everything except letters, digits and
+// '/' is escaped as \xHH.
 std::string shown(const std::string& bytes);
 
 }  // namespace vxs::test

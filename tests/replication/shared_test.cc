@@ -165,8 +165,8 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
   std::ofstream(dir.path() + "/boot") << "another\n";
   const std::map<std::string, std::string> machine{
       {"LD_PRELOAD", support::required_env("VXS_BUILD_DIR") + "/tests/crash/libother_boot.so"},
-      {"OTHER_BOOT", dir.path() + "/boot"},
-      {"OTHER_HOST", "machine-b"}};
+      {"FAKE_BOOT_ID_FILE", dir.path() + "/boot"},
+      {"FAKE_HOSTNAME", "machine-b"}};
   for (const auto& [name, value] : machine) setenv(name.c_str(), value.c_str(), 1);
   SharedHost b(etcd, "b", patient);
   for (const auto& [name, value] : machine) unsetenv(name.c_str());

@@ -19,7 +19,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-// "NAME=value" strings: the caller's environment with the command's changes.
+// Returns the caller's environment with the command's changes applied, as "NAME=value" strings.
 std::vector<std::string> environment_of(const Command& command) {
   std::map<std::string, std::string> merged;
   for (char** entry = environ; *entry != nullptr; ++entry) {
@@ -30,7 +30,8 @@ std::vector<std::string> environment_of(const Command& command) {
   }
   for (const std::string& name : command.unset) merged.erase(name);
   for (const auto& [name, value] : command.env) {
-    // What is preloaded into us is about the machine: a slow disk.
+    // Keep inherited LD_PRELOAD entries, which simulate properties of the machine such as a slow
+    // disk.
     std::string& present = merged[name];
     present = name == "LD_PRELOAD" && !present.empty() ? value + ':' + present : value;
   }
@@ -46,8 +47,8 @@ std::vector<char*> pointers(std::vector<std::string>& strings) {
   return result;
 }
 
-// Between fork and exec: only calls that are safe in a child of a process
-// with threads.
+// Runs between fork() and exec in a multi-threaded process, so it may only make async-signal-safe
+// calls.
 [[noreturn]] void become(char** argv, char** envp, int output, pid_t parent) {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (getppid() != parent) _exit(127);

@@ -1,4 +1,4 @@
-// A program under test: started, watched, killed.
+// Starts, monitors and kills a program under test.
 #pragma once
 
 #include <sys/types.h>
@@ -12,17 +12,17 @@
 namespace vxs::support {
 
 struct Command {
-  std::vector<std::string> argv;           // argv[0] is the path of the program
-  std::map<std::string, std::string> env;  // replaces or adds to the caller's environment
-  std::vector<std::string> unset;          // variables the program must not see
-  std::string output;                      // file for stdout and stderr; empty: inherited
+  std::vector<std::string> argv;           // argv[0] is the path of the program.
+  std::map<std::string, std::string> env;  // Overrides or extends the caller's environment.
+  std::vector<std::string> unset;          // Variables to remove from the environment.
+  std::string output;                      // File for stdout and stderr; inherited if empty.
 };
 
-// Owns one child. The child is killed in the destructor, and by the kernel
-// when the thread that started it dies.
+// Owns a child process and kills it on destruction. The kernel also kills the child if the thread
+// that started it exits. Not thread-safe.
 class ChildProcess {
  public:
-  // Throws std::runtime_error if fork fails; a failed exec shows as exit 127.
+  // Throws std::runtime_error if fork() fails. If exec fails, the child exits with status 127.
   explicit ChildProcess(const Command& command);
   ~ChildProcess();
   ChildProcess(ChildProcess&& other) noexcept;
@@ -30,16 +30,16 @@ class ChildProcess {
 
   [[nodiscard]] pid_t pid() const { return pid_; }
 
-  // Whether it still runs. Reaps it if not.
+  // Returns true if the child is still running. Reaps it if it has exited.
   [[nodiscard]] bool running();
 
   void signal(int number) const;
 
-  // Waits for the end; nothing when it still runs at the deadline. The value
-  // is what waitpid reports (WIFEXITED and so on), also on later calls.
+  // Waits for the child to exit and returns its waitpid() status, or nullopt on timeout. Later
+  // calls return the same status.
   std::optional<int> wait(std::chrono::milliseconds timeout);
 
-  // SIGKILL, and reaps it.
+  // Sends SIGKILL and reaps the child.
   void kill9();
 
  private:

@@ -1,4 +1,4 @@
-// Tests read whole files with contents().
+// Helper for reading a whole file in a test.
 #pragma once
 
 #include <string>
@@ -7,7 +7,7 @@
 
 namespace vxs::support {
 
-// The result is empty if the file is missing or cannot be read.
+// Returns the contents of a file, or "" if it is missing or unreadable.
 inline std::string contents(const std::string& path) { return store::read_text(path).value_or(""); }
 
 }  // namespace vxs::support

@@ -1,5 +1,5 @@
-// What something costs this thread. Count steps where that can be done; here are those that cannot
-// be counted from outside.
+// Measures the CPU time of the calling thread. Prefer counting operations, and use this only when
+// they cannot be counted from outside.
 #pragma once
 
 #include <algorithm>
@@ -9,7 +9,8 @@
 
 namespace vxs::test {
 
-/// The least of three times, since other programs on the machine make some of them longer.
+/// Runs `work` three times and returns the lowest CPU time in microseconds. Taking the minimum
+/// reduces noise from other processes.
 template <typename Work>
 std::int64_t cpu_us(const Work& work) {
   const auto now = [] {

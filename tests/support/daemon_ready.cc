@@ -17,7 +17,7 @@ bool answers(const std::string& socket_path) {
   try {
     WireClient client(socket_path);
     const Frame reply = client.call(kRead, zstrings({"/"}));
-    // A4: in a split store a socket may not read it.
+    // A4: in a split store, socket clients are not allowed to read the root node.
     return reply.error().empty() || reply.error() == "EACCES";
   } catch (const WireError&) {
     return false;
@@ -25,8 +25,8 @@ bool answers(const std::string& socket_path) {
 }
 
 std::string ending(int status) {
-  return WIFSIGNALED(status) ? "ended by signal " + std::to_string(WTERMSIG(status))
-                             : "exited with " + std::to_string(WEXITSTATUS(status));
+  return WIFSIGNALED(status) ? "was killed by signal " + std::to_string(WTERMSIG(status))
+                             : "exited with status " + std::to_string(WEXITSTATUS(status));
 }
 
 }  // namespace
@@ -39,7 +39,7 @@ std::string required_env(const char* name) {
 
 void require_program(const std::string& path, const std::string& remedy) {
   if (access(path.c_str(), R_OK) != 0) {
-    throw std::runtime_error(path + " is missing; to get it: " + remedy);
+    throw std::runtime_error(path + " is missing; hint: " + remedy);
   }
 }
 
@@ -51,7 +51,8 @@ void wait_until_answering(ChildProcess& process, const std::string& socket_path,
       throw std::runtime_error("the daemon " + ending(*status) + ":\n" + contents(output));
     }
     if (std::chrono::steady_clock::now() >= deadline) {
-      throw std::runtime_error("no answer at " + socket_path + ":\n" + contents(output));
+      throw std::runtime_error("timed out waiting for a reply on " + socket_path + ":\n" +
+                               contents(output));
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }

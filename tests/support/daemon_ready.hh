@@ -1,4 +1,4 @@
-// Waiting for a daemon under test.
+// Helpers for checking the prerequisites of a daemon under test and waiting until it is ready.
 #pragma once
 
 #include <chrono>
@@ -8,15 +8,16 @@
 
 namespace vxs::support {
 
-// The value of an environment variable ctest sets; throws std::runtime_error
-// naming it when it is missing.
+// Returns the value of an environment variable that ctest sets. Throws std::runtime_error if it is
+// not set.
 std::string required_env(const char* name);
 
-// Throws std::runtime_error, with the command that would bring it, if there is no file `path`.
+// Throws std::runtime_error if `path` is not readable. The message includes `remedy`, the command
+// that builds or installs the file.
 void require_program(const std::string& path, const std::string& remedy);
 
-// Returns once READ / at the socket succeeds (I7). Throws std::runtime_error,
-// with what stands in the file `output`, if the process ends or the time is up.
+// Waits until the daemon replies to READ / on the socket (I7). Throws std::runtime_error with the
+// contents of the file `output` if the process exits or the timeout expires.
 void wait_until_answering(ChildProcess& process, const std::string& socket_path,
                           const std::string& output, std::chrono::milliseconds timeout);
 

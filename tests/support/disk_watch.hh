@@ -1,4 +1,4 @@
-// Tells a slow disk from a daemon that is slow by its own fault.
+// Detects disk stalls, so that a test can distinguish a slow disk from a slow daemon.
 #pragma once
 
 #include <fcntl.h>
@@ -11,13 +11,13 @@
 
 namespace vxs::support {
 
-// Syncs a file of its own in a directory again and again, for as long as it lives.
+// Repeatedly syncs a temporary file in `directory` on a background thread until it is destroyed.
 class DiskWatch {
  public:
   explicit DiskWatch(const std::string& directory)
       : thread_([this, directory](const std::stop_token& stop) { run(directory, stop); }) {}
 
-  // Whether a sync took a second or more, or has taken that long by now.
+  // Returns true if any sync, including the current one, has taken at least one second.
   [[nodiscard]] bool saw_a_stall() const { return is_late() || was_late_; }
 
  private:

@@ -17,7 +17,7 @@ namespace vxs::support {
 namespace {
 
 void run(const std::string& command) {
-  if (std::system(command.c_str()) != 0) throw std::runtime_error("failed: " + command);
+  if (std::system(command.c_str()) != 0) throw std::runtime_error("command failed: " + command);
 }
 
 }  // namespace
@@ -38,7 +38,7 @@ Ext4Disk::Ext4Disk(const std::string& image, std::string directory)
 Ext4Disk::~Ext4Disk() {
   const std::string command = "umount '" + directory_ + "'";
   if (!eventually([&] { return std::system(command.c_str()) == 0; })) {
-    std::cerr << directory_ << " stays mounted\n";
+    std::cerr << "cannot unmount " << directory_ << "\n";
   }
 }
 
@@ -51,7 +51,7 @@ std::uint64_t Ext4Disk::written() const {
   constexpr int kSectorsWritten = 7;  // Documentation/block/stat.rst
   std::uint64_t sectors = 0;
   for (int field = 0; field < kSectorsWritten; ++field) file >> sectors;
-  if (!file) throw std::runtime_error("no statistics of the disk of " + directory_);
+  if (!file) throw std::runtime_error("cannot read block device statistics for " + directory_);
   return sectors * 512;
 }
 

@@ -1,4 +1,4 @@
-// A real ext4 on a disk that is a file.
+// An ext4 file system in a loop-mounted image file.
 #pragma once
 
 #include <cstdint>
@@ -6,22 +6,23 @@
 
 namespace vxs::support {
 
-// Throws std::runtime_error where a command fails. Needs root and loop devices.
+// Requires root and loop devices. Methods throw std::runtime_error if a command fails.
 class Ext4Disk {
  public:
-  // False where this machine has no loop devices: the test is skipped then.
+  // Returns false if the machine has no loop devices, in which case the test should be skipped.
   static bool is_possible();
-  // Makes the file, with an ext4 of `mib`.
+  // Creates an image file of `mib` MiB and formats it.
   static void make(const std::string& image, unsigned mib);
 
-  // Mounts the file over `directory`, which is made. Call test::leave_mount_namespace() before.
+  // Creates `directory` and mounts the image on it. Call test::unshare_mount_namespace() first.
   Ext4Disk(const std::string& image, std::string directory);
-  // A git that a daemon had started may live for a moment longer, and is waited for.
+  // Unmounts the image. Retries while it is busy, because a git process can briefly outlive the
+  // daemon that started it.
   ~Ext4Disk();
   Ext4Disk(const Ext4Disk&) = delete;
   Ext4Disk& operator=(const Ext4Disk&) = delete;
 
-  // How many bytes reached the disk, after all that was written is there.
+  // Syncs the file system and returns the total number of bytes written to the device.
   [[nodiscard]] std::uint64_t written() const;
 
  private:

@@ -12,7 +12,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
-// How late the event for bytes in the ring may be.
+// Maximum delay between data appearing in the ring and its notification.
 constexpr milliseconds kLateEvent{1000};
 
 fakexen::Domain existing(fakexen::Machine& machine, uint32_t domid) {
@@ -29,7 +29,7 @@ void* mapped(fakexen::Machine& machine, uint32_t domid) {
 
 uint32_t used(uint32_t producer, uint32_t consumer) {
   const uint32_t bytes = producer - consumer;
-  if (bytes > kRingSize) throw WireError("the ring holds more than it can");
+  if (bytes > kRingSize) throw WireError("invalid ring indices");
   return bytes;
 }
 
@@ -57,7 +57,8 @@ void FakeGuest::notify() { static_cast<void>(machine_->send(domain_.domid, domai
 
 void FakeGuest::check_alive() {
   const auto now = machine_->domain(domain_.domid);
-  if (!now || now->life != domain_.life || now->dying) throw WireError("the domain is gone");
+  if (!now || now->life != domain_.life || now->dying)
+    throw WireError("the domain has been destroyed");
 }
 
 size_t FakeGuest::send_some(std::string_view bytes, bool silent) {
@@ -103,7 +104,7 @@ bool FakeGuest::fill(Deadline deadline) {
     if (wait(seen, deadline)) continue;
     if (page_.get(GuestPage::kRspProd) == page_.get(GuestPage::kRspCons)) return false;
     if (!wait(seen, steady_clock::now() + kLateEvent)) {
-      throw WireError("bytes in the ring, and no event");
+      throw WireError("data arrived in the ring without a notification");
     }
   }
 }

@@ -1,5 +1,5 @@
-// A guest that speaks Xenstore over its ring, from any process. dom0's kernel is the guest of
-// domain 0: its ring is /proc/xen/xsd_kva, and nobody introduces it.
+// A fake guest that uses the Xenstore protocol over its ring. It can run in any process. With domid
+// 0 it acts as the dom0 kernel, whose ring is /proc/xen/xsd_kva and needs no INTRODUCE.
 #pragma once
 
 #include "tests/fakexen/machine.hh"
@@ -9,12 +9,15 @@
 
 namespace vxs::support {
 
-// Waits as a real guest does, for events and nothing else: bytes that come without one end in a
-// WireError at the deadline. The domain's end is a WireError too; so is a ring with indices no
-// daemon may leave behind. Not thread-safe; several guests may share a machine.
+// Like a real guest, FakeGuest only wakes up on event channel notifications. Data that arrives
+// without a notification causes a WireError at the deadline. WireError is also thrown if the domain
+// is destroyed or the ring indices are invalid.
+//
+// Not thread-safe, but several guests may share a machine.
 class FakeGuest : public FrameClient {
  public:
-  // The domain exists. Throws std::system_error. The machine must outlive the guest.
+  // The domain must already exist, and `machine` must outlive the guest. Throws std::system_error
+  // on failure.
   FakeGuest(fakexen::Machine& machine, uint32_t domid);
   ~FakeGuest() override;
   FakeGuest(FakeGuest&& other) noexcept;
@@ -23,32 +26,34 @@ class FakeGuest : public FrameClient {
   [[nodiscard]] uint32_t domid() const { return domain_.domid; }
   [[nodiscard]] GuestPage& page() { return page_; }
   [[nodiscard]] fakexen::Port port() const { return domain_.store_port; }
-  // What the toolstack sends with INTRODUCE for this domain.
+  // Returns the payload of the INTRODUCE request for this domain.
   [[nodiscard]] std::string introduction() const;
 
-  // One event to the daemon; nothing happens if it does not listen.
+  // Notifies the daemon. Has no effect if the event channel is not bound.
   void notify();
 
-  // As much of `bytes` as the ring has room for now, with an event unless `silent`. How many.
+  // Writes as much of `bytes` as fits in the ring and returns the number of bytes written. Notifies
+  // the daemon unless `silent` is set.
   size_t send_some(std::string_view bytes, bool silent = false);
   void send_bytes(std::string_view bytes) override;
 
-  // After a new introduction, a soft reset: the new port, nothing half received.
+  // Reloads the store port and discards buffered input. Call this after a reintroduction or a soft
+  // reset.
   void start_over();
 
-  // It has another ring page from now on, and so has grant 1: who maps the one before does not hear
-  // of it any more. Throws std::system_error.
+  // Switches the guest and grant reference 1 to a new ring page. Existing mappings of the old page
+  // no longer see the guest's writes. Throws std::system_error on failure.
   void move_page();
 
-  // Whether a field has a value, or gets it within `timeout`.
+  // Waits until `field` equals `value`. Returns false on timeout.
   bool becomes(GuestPage::Field field, uint32_t value,
                std::chrono::milliseconds timeout = kPatience);
 
  private:
   bool fill(Deadline deadline) override;
-  // Whether bytes were there.
+  // Consumes the available response bytes. Returns false if there were none.
   bool read_some();
-  // False at the deadline.
+  // Waits until the doorbell differs from `seen`. Returns false on timeout.
   bool wait(uint32_t seen, Deadline deadline);
   void check_alive();
 

@@ -1,5 +1,6 @@
-// A machine for a test to play toolstack on: domains come, shut down, die, and their domids come
-// again (tests/fakexen/machine.hh says what is modelled). Daemons are told of it by FAKEXEN_DIR.
+// A fake Xen host on which the test acts as the toolstack: it creates, shuts down and destroys
+// domains, and reuses their domids. tests/fakexen/machine.hh describes the model. Daemons find the
+// machine through the FAKEXEN_DIR environment variable.
 #pragma once
 
 #include <chrono>
@@ -12,7 +13,7 @@
 
 namespace vxs::support {
 
-// Reasons of a shutdown, as SHUTDOWN_* in xen/sched.h.
+// Shutdown reasons; see SHUTDOWN_* in xen/sched.h.
 enum ShutdownReason : uint32_t {
   kPoweroff = 0,
   kReboot = 1,
@@ -21,8 +22,8 @@ enum ShutdownReason : uint32_t {
   kSoftReset = 5
 };
 
-// What cannot be done throws std::system_error. Writing to a daemon that has just died raises
-// SIGPIPE, so the constructor lets this process ignore it.
+// Methods throw std::system_error on failure. The constructor sets SIGPIPE to be ignored in this
+// process, because writing to a daemon that has just exited would raise it.
 class FakeMachine {
  public:
   FakeMachine();
@@ -30,24 +31,25 @@ class FakeMachine {
   [[nodiscard]] const std::string& dir() const { return dir_.path(); }
   [[nodiscard]] fakexen::Machine& machine() { return machine_; }
 
-  // A domain with a handle no other has, or with a given one.
+  // Creates a domain with a unique handle, or with the given handle.
   fakexen::Domain create_domain(uint32_t domid);
   fakexen::Domain create_domain(uint32_t domid, const fakexen::Uuid& handle, bool has_ring = true);
   void set_handle(uint32_t domid, const fakexen::Uuid& handle);
   void shutdown(uint32_t domid, ShutdownReason reason = kPoweroff);
   void resume(uint32_t domid);
-  // At one moment, as a guest and its stub domain die together. They are gone when the daemon has
-  // let go of their pages.
+  // Destroys several domains atomically, such as a guest and its stub domain. Each domain remains
+  // in the dying state until the daemon unmaps its page.
   void destroy(const std::vector<uint32_t>& domids);
   void destroy(uint32_t domid) { destroy(std::vector<uint32_t>{domid}); }
-  // Whether Xen no longer knows the domid, waiting at most `timeout`.
+  // Waits until the domain no longer exists in Xen. Returns false on timeout.
   bool gone(uint32_t domid, std::chrono::milliseconds timeout = kPatience);
-  // Whether whoever has VIRQ_DOM_EXC took all of it and unmasked it, waiting at most `timeout`.
+  // Waits until the process bound to VIRQ_DOM_EXC has consumed and unmasked it. Returns false on
+  // timeout.
   bool heard(std::chrono::milliseconds timeout = kPatience);
-  // Closes all ports, by a soft reset if the domain is shut down and by EVTCHNOP_reset otherwise.
+  // Closes all ports, using a soft reset if the domain is shut down and EVTCHNOP_reset otherwise.
   // Then allocates a new store port and returns it.
   fakexen::Port soft_reset(uint32_t domid);
-  // VIRQ_DOM_EXC without a reason.
+  // Raises a spurious VIRQ_DOM_EXC.
   void raise_domain_exception() { machine_.raise_virq(fakexen::kVirqDomExc); }
 
  private:

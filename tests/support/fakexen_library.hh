@@ -1,4 +1,4 @@
-// The library of tests/fakexen for a daemon under test.
+// Helpers for preloading libfakexen.so (tests/fakexen) into a daemon under test.
 #pragma once
 
 #include <string>
@@ -7,13 +7,15 @@
 
 namespace vxs::support {
 
-// Its path: $FAKEXEN_LIB, else that of this build. Throws std::runtime_error.
+// Returns $FAKEXEN_LIB, or else the path of the library in this build. Throws std::runtime_error if
+// VXS_BUILD_DIR is needed but not set.
 std::string fakexen_library();
 
-// The sanitizer's library, if the command has one, will stand behind ours, which it would refuse.
+// Disables ASan's link order check, which would reject a library that is preloaded ahead of the
+// ASan runtime.
 void expect_preloaded(Command& command);
 
-// Lets the command run on the fake machine in `directory`.
+// Configures `command` to run on the fake machine in `directory`.
 void preload_fakexen(const std::string& directory, Command& command);
 
 }  // namespace vxs::support

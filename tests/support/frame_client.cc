@@ -12,7 +12,7 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 constexpr size_t kHeaderSize = 16;
-// Far above the 4096 of the protocol, since oxenstored exceeds it (B0.6).
+// Much larger than the protocol limit of 4096 bytes, which oxenstored exceeds (B0.6).
 constexpr uint32_t kMaxPayload = 16U << 20;
 
 constexpr std::array<const char*, 27> kNames = {"CONTROL",
@@ -72,7 +72,8 @@ std::optional<Frame> FrameClient::take_frame() {
   if (input_.size() < kHeaderSize) return std::nullopt;
   std::array<uint32_t, 4> header;
   std::memcpy(header.data(), input_.data(), kHeaderSize);
-  if (header[3] > kMaxPayload) throw WireError("frame of " + std::to_string(header[3]) + " bytes");
+  if (header[3] > kMaxPayload)
+    throw WireError("oversized frame: " + std::to_string(header[3]) + " bytes");
   if (input_.size() < kHeaderSize + header[3]) return std::nullopt;
   Frame frame{header[0], header[1], header[2], input_.substr(kHeaderSize, header[3])};
   input_.erase(0, kHeaderSize + header[3]);
@@ -102,7 +103,7 @@ Frame FrameClient::reply(milliseconds timeout) {
   for (;;) {
     const auto left = std::chrono::ceil<milliseconds>(deadline - steady_clock::now());
     auto frame = receive(std::max(left, milliseconds(0)));
-    if (!frame) throw WireError("no reply in time");
+    if (!frame) throw WireError("timed out waiting for a reply");
     if (frame->type != kWatchEvent) return *std::move(frame);
     keep_event(*frame);
   }
@@ -111,9 +112,9 @@ Frame FrameClient::reply(milliseconds timeout) {
 Frame FrameClient::matching(uint32_t req_id, uint32_t tx_id) {
   Frame frame = reply();
   if (frame.req_id != req_id || frame.tx_id != tx_id) {
-    throw WireError("reply to request " + std::to_string(frame.req_id) + " of transaction " +
-                    std::to_string(frame.tx_id) + " instead of " + std::to_string(req_id) + " of " +
-                    std::to_string(tx_id));
+    throw WireError("unexpected reply with req_id " + std::to_string(frame.req_id) + ", tx_id " +
+                    std::to_string(frame.tx_id) + "; expected req_id " + std::to_string(req_id) +
+                    ", tx_id " + std::to_string(tx_id));
   }
   return frame;
 }

@@ -1,5 +1,6 @@
-// A raw Xenstore client, whatever carries its bytes (wire_client.hh: a socket; fake_guest.hh: a
-// ring): any bytes a test wants to send, and replies apart from watch events. Not thread-safe.
+// Transport-independent base of the raw Xenstore test clients: WireClient uses a socket and
+// FakeGuest uses a ring. It can send arbitrary bytes, and it separates replies from watch events.
+// Not thread-safe.
 #pragma once
 
 #include <chrono>
@@ -16,7 +17,7 @@
 
 namespace vxs::support {
 
-// Message types as they stand on the wire (conformance A5, B).
+// Message types with their wire values (conformance A5, B).
 enum Type : uint32_t {
   kControl = 0,
   kDirectory = 1,
@@ -46,7 +47,8 @@ enum Type : uint32_t {
   kSetQuota = 26,
 };
 
-// The name of a type in a transcript ("READ"), or its number.
+// Returns the name of a message type as used in transcripts ("READ"), or its number if it is
+// unknown.
 std::string type_name(uint32_t type);
 
 // Joins strings with a NUL after each: zstrings({"/a", "t"}) is "/a\0t\0".
@@ -59,12 +61,12 @@ struct Frame {
   std::string payload;
 
   [[nodiscard]] bool is_error() const { return type == kError; }
-  // "ENOENT" of an error reply, "" otherwise.
+  // Returns the error name of an error reply, such as "ENOENT", or "" for any other frame.
   [[nodiscard]] std::string error() const;
   friend bool operator==(const Frame&, const Frame&) = default;
 };
 
-// The frame's bytes as sent: header of four native u32 (A5) and payload.
+// Serialises a frame: a header of four native-endian 32-bit words (A5), then the payload.
 std::string encode(const Frame& frame);
 
 struct Event {
@@ -73,8 +75,7 @@ struct Event {
   friend auto operator<=>(const Event&, const Event&) = default;
 };
 
-// The peer closed the connection, sent what is no frame, or did not answer in
-// time. A test that expects this catches it.
+// Thrown if the peer closes the connection, sends a malformed frame or does not reply in time.
 class WireError : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
@@ -84,28 +85,29 @@ class FrameClient {
  public:
   virtual ~FrameClient() = default;
 
-  // Sends all bytes, waiting at most kPatience for room. Throws WireError.
+  // Sends all of `bytes`, waiting up to kDefaultTimeout for buffer space. Throws WireError on
+  // failure.
   virtual void send_bytes(std::string_view bytes) = 0;
   void send(const Frame& frame) { send_bytes(encode(frame)); }
 
-  // The next frame of any kind; nothing at the timeout. Throws WireError at
-  // the end of the stream. Ignores the queues below: do not mix with call().
+  // Returns the next frame of any type, or nullopt on timeout. Throws WireError at the end of the
+  // stream. This bypasses the event queue, so do not mix it with call().
   std::optional<Frame> receive(std::chrono::milliseconds timeout = kPatience);
 
-  // The next reply; watch events met on the way are kept for take_events().
-  // Throws WireError at the timeout or the end of the stream.
+  // Returns the next reply, and queues any preceding watch events for take_events(). Throws
+  // WireError on timeout or at the end of the stream.
   Frame reply(std::chrono::milliseconds timeout = kPatience);
 
-  // Sends one request with a req_id of its own and returns the reply to it.
-  // Throws WireError also when the reply carries another req_id or tx_id.
+  // Sends a request with a new req_id and returns its reply. Throws like reply(), and also if the
+  // reply has the wrong req_id or tx_id.
   Frame call(uint32_t type, std::string_view payload, uint32_t tx_id = 0);
 
-  // Events received so far, in order of arrival; empties the queue.
+  // Removes and returns the queued watch events in order of arrival.
   std::vector<Event> take_events();
 
-  // All events the daemon queued for this client before it answered a
-  // harmless request sent now, and what comes within `linger` after it. The
-  // two halves let a test ask several clients at once.
+  // Sends a no-op request as a barrier. Returns all watch events that precede its reply, and any
+  // that follow until none arrives for `linger`. drain_send() and drain_receive() split the
+  // operation so that several clients can be drained in parallel.
   std::vector<Event> drain(std::chrono::milliseconds linger = std::chrono::milliseconds(0));
   void drain_send();
   std::vector<Event> drain_receive(std::chrono::milliseconds linger = std::chrono::milliseconds(0));
@@ -117,10 +119,11 @@ class FrameClient {
   FrameClient(FrameClient&&) = default;
   FrameClient& operator=(FrameClient&&) = default;
 
-  // Gives more bytes to arrived(). False at the deadline; throws WireError at the end.
+  // Waits for more data and passes it to append_input(). Returns false on timeout. Throws WireError
+  // at the end of the stream.
   virtual bool fill(Deadline deadline) = 0;
   void arrived(std::string_view bytes) { input_.append(bytes); }
-  // Forgets a half-received frame and the events kept.
+  // Discards any partial frame and all queued events.
   void forget_input();
 
  private:

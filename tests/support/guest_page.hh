@@ -1,4 +1,5 @@
-// A ring page as its guest sees it (A15): any field may be read and written at any time.
+// The guest's view of a ring page (A15). Any field can be read or written at any time. GuestPage
+// does not own the mapping.
 #pragma once
 
 #include <atomic>
@@ -28,7 +29,7 @@ class GuestPage {
   [[nodiscard]] uint32_t get(Field field) const { return at(field).load(); }
   void set(Field field, uint32_t value) { at(field).store(value); }
 
-  // The rings' bytes: [0, 1024) requests, [1024, 2048) responses.
+  // The request ring occupies bytes [0, 1024) and the response ring [1024, 2048).
   [[nodiscard]] char* requests() const { return page_; }
   [[nodiscard]] char* responses() const { return page_ + kRingSize; }
   [[nodiscard]] char* bytes() const { return page_; }

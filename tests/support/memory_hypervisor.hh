@@ -1,5 +1,6 @@
-// Xen in memory: domains with a page each, event channels with masks, pending bits and the errors
-// Xen gives. Everything a guest could do besides writing its page is a call here.
+// In-memory implementation of daemon::Hypervisor for unit tests. It models domains with one ring
+// page each, event channels with mask and pending bits, and Xen's error codes. Tests simulate
+// guests by writing to their pages and calling the methods below. Not thread-safe.
 #pragma once
 
 #include <sys/eventfd.h>
@@ -34,29 +35,32 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   };
   struct Domain {
     daemon::DomainInfo info;
-    std::shared_ptr<Page> page;     // what grant 1 gives; none: mapping fails
-    std::map<Port, Port> channels;  // the domain's ports -> ours, 0 while unbound
-    std::uint64_t notified = 0;     // signals it got from us
-    std::shared_ptr<int> mappings = std::make_shared<int>(0);  // of its page, by a live daemon
+    std::shared_ptr<Page> page;     // Page behind grant 1. Mapping fails if it is null.
+    std::map<Port, Port> channels;  // Guest port to local port; 0 while unbound.
+    std::uint64_t notified = 0;     // Notifications sent to this domain.
+    // Number of mappings of the page held by the current daemon.
+    std::shared_ptr<int> mappings = std::make_shared<int>(0);
   };
 
   MemoryHypervisor() : event_fd_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {}
   ~MemoryHypervisor() override { ::close(event_fd_); }
 
-  // --- the guests' side ------------------------------------------------------
-  // A domain with a page of zeroes and one port waiting to be bound.
+  // --- Guest and toolstack operations ---
+  //
+  // Adds a domain with a zeroed page and one unbound port.
   Domain& add_domain(DomId domid, Port port) {
     reap();
     Domain& domain = domains_[domid];
-    if (domain.info.dying) throw std::logic_error("the domid is in use: its page is still mapped");
+    if (domain.info.dying)
+      throw std::logic_error("cannot reuse the domid: the old domain's page is still mapped");
     domain.info.domid = domid;
     domain.page = shared_page();
     domain.channels[port] = 0;
     return domain;
   }
   Domain& at(DomId domid) { return domains_.at(domid); }
-  // Closes its ports and raises VIRQ_DOM_EXC. The domain stays listed as dying while its page is
-  // mapped.
+  // Closes the domain's ports and raises VIRQ_DOM_EXC. The domain stays listed as dying while its
+  // page is mapped.
   void destroy_domain(DomId domid) {
     close_channels_to(domid);
     Domain& domain = domains_.at(domid);
@@ -72,7 +76,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
   // XEN_DOMCTL_resumedomain: raises no VIRQ.
   void resume(DomId domid) { at(domid).info.shutdown = false; }
-  // XEN_DOMCTL_soft_reset: closes all ports and allocates none.
+  // XEN_DOMCTL_soft_reset: closes all ports without allocating a new store port.
   void soft_reset(DomId domid) {
     if (!at(domid).info.shutdown) throw std::logic_error("the domain is not shut down");
     close_channels_to(domid);
@@ -81,7 +85,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
   // XEN_DOMCTL_setdomainhandle: raises no VIRQ.
   void set_handle(DomId domid, std::uint8_t first_byte) { at(domid).info.handle = {first_byte}; }
-  // The guest signals on its port. Lost if nobody has bound it, as on Xen.
+  // Simulates a notification from the guest. As on Xen, it is lost if the port is unbound.
   void signal(DomId domid, Port port) {
     const Port local = domains_.at(domid).channels.at(port);
     if (local != 0) pend(local);
@@ -90,7 +94,8 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     if (virq_ != 0) pend(virq_);
   }
 
-  // The daemon dies. Its event-channel descriptor was kept by somebody, or not.
+  // Simulates a daemon crash. If `descriptor_kept` is set, another process holds the event channel
+  // descriptor open, so the ports stay bound.
   void daemon_died(bool descriptor_kept) {
     at_each_call = nullptr;
     for (auto& [domid, domain] : domains_) domain.mappings = std::make_shared<int>(0);
@@ -103,34 +108,35 @@ class MemoryHypervisor final : public daemon::Hypervisor {
       orphaned_.clear();
     }
   }
-  // The domain closes its ends of our channels. Our ends stay allocated, and become unbound.
+  // Closes the domain's ends of its channels. The local ports stay allocated but become unbound.
   void close_channels_to(DomId domid) {
     for (auto& [port, channel] : ports_) {
       if (channel.domid == domid) channel.remote = 0;
     }
   }
-  // The domain closes port `from` and binds port `to` to our end of that channel.
+  // The domain closes port `from` and binds port `to` to the same local port.
   void move_channel(DomId domid, Port from, Port to) {
     auto& channels = at(domid).channels;
     const Port local = channels[to] = channels.at(from);
     channels.erase(from);
     ports_.at(local).remote = to;
   }
-  // Called first by bind, unbind, notify and unmask; what it throws ends the daemon.
+  // Called on entry to bind_interdomain(), unbind(), notify() and unmask(). A test can throw from
+  // it to simulate a crash.
   std::function<void()> at_each_call;
   // Called once, at the start of the next map_ring() of a guest.
   std::function<void()> before_map;
 
   int map_errno = 0;
   int bind_errno = 0;
-  Port own_port = 0;  // xsd_port; its ring is that of domain 0
+  Port own_port = 0;  // xsd_port, the port of dom0's ring.
   std::uint64_t unmasks = 0;
   std::uint64_t notifications = 0;
-  int mapped = 0;  // pages mapped now
+  int mapped = 0;  // Number of pages currently mapped.
   [[nodiscard]] std::size_t bound() const { return ports_.size(); }
   [[nodiscard]] bool masked(Port local) const { return ports_.at(local).masked; }
 
-  // --- Hypervisor ------------------------------------------------------------
+  // --- daemon::Hypervisor implementation ---
   int event_fd() const noexcept override { return event_fd_; }
   std::optional<Port> next_pending() override {
     while (!ready_.empty()) {
@@ -249,7 +255,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
 
  private:
-  // The page stays after the guest is gone, as a granted page does, until it is unmapped.
+  // Like a granted page, a mapped page remains valid after its domain is destroyed.
   class Mapped final : public daemon::RingPage {
    public:
     Mapped(const Domain& domain, int& count)
@@ -268,7 +274,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
     std::shared_ptr<int> mappings_;
     int& count_;
   };
-  // Shared with processes that are forked: a guest's page outlives whoever maps it.
+  // Allocates a page that is shared with forked children, so that its contents survive their exit.
   static std::shared_ptr<Page> shared_page() {
     void* const memory =
         ::mmap(nullptr, sizeof(Page), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -276,7 +282,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   }
   struct Channel {
     DomId domid = 0;
-    Port remote = 0;  // 0: the other end was closed
+    Port remote = 0;  // 0 if the remote end has been closed.
     bool pending = false;
     bool masked = false;
   };
@@ -304,7 +310,7 @@ class MemoryHypervisor final : public daemon::Hypervisor {
   std::map<DomId, Domain> domains_;
   std::map<Port, Channel> ports_;
   std::deque<Port> ready_;
-  std::set<Port> orphaned_;  // bound by a daemon that died
+  std::set<Port> orphaned_;  // Ports left bound by a crashed daemon.
 };
 
 }  // namespace vxs::test

@@ -1,8 +1,8 @@
-// usage: old_kernel PROGRAM [ARGUMENT…]
+// usage: old_kernel PROGRAM [ARGUMENT...]
 //
-// Runs the program as on Linux 4.19, which XCP-ng 8.3 has: each system call that is newer does not
-// exist (ENOSYS), for the program and for all that it starts. Of newer flags of older calls it
-// knows the one that we use.
+// Runs a program under a seccomp filter that emulates Linux 4.19, the kernel of XCP-ng 8.3. Newer
+// system calls fail with ENOSYS in the program and all its descendants. Of the flags that were
+// later added to older calls, only MFD_NOEXEC_SEAL, which vxenstored uses, is rejected.
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <sys/mman.h>
@@ -17,11 +17,11 @@
 
 namespace {
 
-// pidfd_send_signal, of Linux 5.1. Since then a call has the same number on every processor.
+// pidfd_send_signal (Linux 5.1). From this call onwards, all architectures use the same numbers.
 constexpr unsigned kFirstNewer = 424;
-// MFD_NOEXEC_SEAL, of Linux 6.3.
+// MFD_NOEXEC_SEAL (Linux 6.3).
 constexpr unsigned kNoExecSeal = 8;
-// The low half of a call's second argument, on processors that are little-endian.
+// Offset of the low 32 bits of the second argument on a little-endian CPU.
 constexpr unsigned kSecondArgument = offsetof(seccomp_data, args) + sizeof(seccomp_data::args[0]);
 
 bool forget_newer_calls() {
@@ -40,7 +40,7 @@ bool forget_newer_calls() {
          ::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
 }
 
-/// Whether the filter does what it is there for.
+/// Returns true if the filter is in effect.
 bool is_old() {
   return ::syscall(kFirstNewer, -1, 0, nullptr, 0) == -1 && errno == ENOSYS &&
          ::memfd_create("new", kNoExecSeal) == -1 && errno == EINVAL &&
@@ -51,7 +51,7 @@ bool is_old() {
 
 int main(int count, char** arguments) {
   if (count < 2) {
-    std::fputs("usage: old_kernel PROGRAM [ARGUMENT…]\n", stderr);
+    std::fputs("usage: old_kernel PROGRAM [ARGUMENT...]\n", stderr);
     return 2;
   }
   if (!forget_newer_calls()) {
@@ -59,7 +59,7 @@ int main(int count, char** arguments) {
     return 1;
   }
   if (!is_old()) {
-    std::fputs("old_kernel: what is newer is still there\n", stderr);
+    std::fputs("old_kernel: the seccomp filter has no effect\n", stderr);
     return 1;
   }
   ::execvp(arguments[1], arguments + 1);

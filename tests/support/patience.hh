@@ -1,4 +1,4 @@
-// Waiting for what has to come.
+// The default test timeout, and a helper that polls for a condition.
 #pragma once
 
 #include <chrono>
@@ -6,11 +6,11 @@
 
 namespace vxs::support {
 
-// Only a test that fails waits so long. A busy machine answers late, and a disk that others fill
-// needs 12 s for one sync.
+// Only a failing test waits this long. The value is generous because loaded machines respond
+// slowly, and one sync can take 12 s on a busy disk.
 inline constexpr std::chrono::milliseconds kPatience{60'000};
 
-// Looks every two milliseconds; false if `condition()` does not come to hold.
+// Polls `condition` every 2 ms until it is true. Returns false on timeout.
 template <typename Condition>
 bool eventually(Condition&& condition, std::chrono::milliseconds patience = kPatience) {
   const auto until = std::chrono::steady_clock::now() + patience;

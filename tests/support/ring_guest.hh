@@ -1,5 +1,6 @@
-// A guest's side of a ring page, wherever the page lies: requests in, replies and events out. Knows
-// no event channel: who uses it signals.
+// The guest side of a ring page at any address: writes requests, and reads replies and watch
+// events. It has no event channel, so the caller must send notifications. The page must outlive the
+// object.
 #pragma once
 
 #include <algorithm>
@@ -34,7 +35,7 @@ class RingGuest {
     return std::string(header.data(), header.size()).append(payload);
   }
 
-  // Puts as many bytes into the ring as there is room for, `limit` at most; how many.
+  // Writes up to `limit` bytes, as space in the ring allows. Returns the number of bytes written.
   std::size_t put(std::string_view bytes, std::size_t limit = protocol::kRingSize) {
     auto writer = protocol::RingWriter::look(page_, protocol::RingDirection::kRequests);
     if (!writer) return 0;
@@ -44,7 +45,8 @@ class RingGuest {
     return count;
   }
 
-  // Takes up to `limit` bytes of the replies; true if there were any.
+  // Moves up to `limit` bytes from the response ring to an internal buffer. Returns false if there
+  // were none.
   bool take(std::size_t limit = protocol::kRingSize) {
     auto reader = protocol::RingReader::look(page_, protocol::RingDirection::kReplies);
     if (!reader) return false;
@@ -56,7 +58,7 @@ class RingGuest {
     return count > 0;
   }
 
-  // The next whole frame among the bytes taken.
+  // Removes and returns the next complete frame in the buffer, if there is one.
   std::optional<Frame> next() {
     const auto decoded = protocol::decode_frame(taken_);
     if (decoded.status != protocol::DecodeStatus::kFrame) return std::nullopt;
@@ -65,9 +67,9 @@ class RingGuest {
     return frame;
   }
 
-  // Bytes taken that are no whole frame yet.
+  // Returns the number of buffered bytes that next() has not yet returned as a frame.
   [[nodiscard]] std::size_t half() const noexcept { return taken_.size(); }
-  // Forgets them, as a guest that connects anew does.
+  // Discards the buffered bytes, as a guest does when it reconnects.
   void forget() { taken_.clear(); }
 
  private:

@@ -1,6 +1,7 @@
-// Preloaded into any program: the disk stands still now and then, for all programs at once, as one
-// does that somebody else fills. SLOW_DISK="STILL/EVERY", in milliseconds: in the first STILL of
-// each EVERY of the machine's time no sync returns but of files in memory.
+// LD_PRELOAD library that simulates a busy disk by periodically stalling fsync() and fdatasync().
+// With SLOW_DISK="STALL/PERIOD" (in milliseconds), syncs block during the first STALL of each
+// PERIOD. The periods follow the monotonic clock, so all processes stall together. Files on a tmpfs
+// are not affected.
 #include <dlfcn.h>
 #include <linux/magic.h>
 #include <sys/vfs.h>

@@ -1,4 +1,5 @@
-// A little tmpfs that nobody outside this process and its children sees.
+// Private mounts for simulating full and read-only file systems. They are only visible to this
+// process and its children.
 #pragma once
 
 #include <cstdint>
@@ -6,11 +7,12 @@
 
 namespace vxs::test {
 
-// Gives the process mounts of its own, once. Call before the first thread starts. Throws
-// std::runtime_error; needs root.
+// Moves the process into a private mount namespace. Later calls have no effect. Requires root, and
+// must be called before any thread is started. Throws std::runtime_error on failure.
 void leave_mount_namespace();
 
-// A tmpfs of `bytes` over `directory` (made when missing); unmounted in the destructor.
+// Mounts a tmpfs of size `bytes` on `directory`, which is created if necessary. The destructor
+// unmounts it.
 class SmallMount {
  public:
   SmallMount(std::string directory, std::uint64_t bytes);
@@ -18,10 +20,11 @@ class SmallMount {
   SmallMount(const SmallMount&) = delete;
   SmallMount& operator=(const SmallMount&) = delete;
 
-  // Takes all space that is left but `left` bytes, or gives it back.
+  // fill() allocates a ballast file so that only `keep_free` bytes remain. remove_ballast() deletes
+  // it.
   void fill(std::uint64_t left = 0);
   void empty();
-  // Changes what the file system allows. Throws where the kernel refuses (EBUSY: open for writing).
+  // Remounts the file system. Throws on failure, such as EBUSY if a file is open for writing.
   void set_read_only(bool read_only);
 
  private:
@@ -29,8 +32,8 @@ class SmallMount {
   std::uint64_t bytes_;
 };
 
-// Makes a directory read-only for whoever opens something in it by its name, files open for writing
-// notwithstanding (which keep a file system itself from becoming so); ends with the object.
+// Bind-mounts a directory read-only over itself for the lifetime of the object. Unlike a remount,
+// this works while files are open for writing. It only affects files that are opened afterwards.
 class ReadOnlyCover {
  public:
   explicit ReadOnlyCover(std::string directory);

@@ -16,7 +16,7 @@ namespace {
 Command command_for(const std::string& kind, const std::string& rundir, const std::string& domains,
                     const std::string& machine, const std::vector<std::string>& options) {
   for (const char* program : {"xenstored", "oxenstored"}) {
-    require_program(xen_program(program), "tools/check installs it");
+    require_program(xen_program(program), "run tools/check to install it");
   }
   require_program(fakexen_library(), "ninja fakexen");
   Command command;
@@ -24,7 +24,7 @@ Command command_for(const std::string& kind, const std::string& rundir, const st
   command.argv.insert(command.argv.end(), options.begin(), options.end());
   command.env = {{"FAKEXEN_LIB", fakexen_library()}, {"FAKEXEN_DOMAINS", domains}};
   if (!machine.empty()) command.env["FAKEXEN_DIR"] = machine;
-  expect_preloaded(command);  // one of ours may follow in its process
+  expect_preloaded(command);  // A hot swap may execute an ASan build of vxenstored in this process.
   command.output = rundir + "/output";
   return command;
 }

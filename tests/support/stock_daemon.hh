@@ -1,4 +1,4 @@
-// The packaged daemons of Xen behind libfakexen.so.
+// Runs Xen's packaged C xenstored or oxenstored with libfakexen.so preloaded.
 #pragma once
 
 #include <sys/types.h>
@@ -12,15 +12,18 @@ namespace vxs::support {
 
 class StockDaemon {
  public:
-  // Starts the daemon in the foreground with all its files in `rundir` (which
-  // exists or is made) and waits until READ / answers. `domains` are the
-  // domids the fake hypervisor knows besides 0 ("1,2,5-9"), without rings;
-  // `machine` is the directory of the fake machine, by default a new one in
-  // `rundir` (support/fake_machine.hh). The library is
-  // taken from $FAKEXEN_LIB or $VXS_BUILD_DIR, the script run-stock from
-  // $VXS_SOURCE_DIR. Throws std::runtime_error with the daemon's output when
-  // it does not come up within 10 s, and with what to install or build if something is missing.
-  // `options` are added to the command line.
+  // Starts the daemon in the foreground and waits until it replies to READ /.
+  //
+  // - `rundir` holds all of the daemon's files and is created if necessary.
+  // - `domains` lists the domids other than 0 that exist in the fake hypervisor ("1,2,5-9"). These
+  //   domains have no rings.
+  // - `machine` is the directory of a fake machine (fake_machine.hh). By default, a new machine is
+  //   created in `rundir`.
+  // - `options` are appended to the command line.
+  //
+  // The library is located through $FAKEXEN_LIB or $VXS_BUILD_DIR, and the run-stock script through
+  // $VXS_SOURCE_DIR. Throws std::runtime_error if a prerequisite is missing, or with the daemon's
+  // output if it is not ready within kDefaultTimeout.
   static StockDaemon start_c(const std::string& rundir, const std::string& domains = "",
                              const std::string& machine = "",
                              const std::vector<std::string>& options = {});

@@ -17,7 +17,7 @@ class StockDaemonTest : public ::testing::Test {
   TempDir dir_;
 };
 
-TEST_F(StockDaemonTest, CDaemonServesItsSocketAndHasTheInitialTreeOfC7) {
+TEST_F(StockDaemonTest, CDaemonServesInitialTreeOfC7) {
   const StockDaemon daemon = StockDaemon::start_c(dir_.path());
   WireClient client(daemon.socket_path());
   EXPECT_EQ(client.call(kRead, zstrings({"/"})), (Frame{kRead, 1, 0, ""}));
@@ -25,16 +25,16 @@ TEST_F(StockDaemonTest, CDaemonServesItsSocketAndHasTheInitialTreeOfC7) {
   EXPECT_EQ(client.call(kRead, zstrings({"/tool/xenstored"})).payload, "");
 }
 
-TEST_F(StockDaemonTest, OxenstoredServesItsSocketAndHasTheInitialTreeOfC7) {
+TEST_F(StockDaemonTest, OxenstoredServesInitialTreeOfC7) {
   const StockDaemon daemon = StockDaemon::start_oxenstored(dir_.path());
   WireClient client(daemon.socket_path());
   EXPECT_EQ(client.call(kRead, zstrings({"/"})), (Frame{kRead, 1, 0, ""}));
   EXPECT_EQ(client.call(kRead, zstrings({"/tool/xenstored"})).payload, xen_program("oxenstored"));
 }
 
-// B8, check 4: an entry for a domain Xen does not know makes SET_PERMS fail
-// only when it is the first one.
-TEST_F(StockDaemonTest, CDaemonKnowsExactlyTheDomainsOfTheFakeHypervisor) {
+// B8, check 4: a permission entry for a non-existent domain makes SET_PERMS fail only if it is the
+// first entry.
+TEST_F(StockDaemonTest, CDaemonSeesOnlyConfiguredDomains) {
   const StockDaemon daemon = StockDaemon::start_c(dir_.path(), "2,5-6");
   WireClient client(daemon.socket_path());
   ASSERT_FALSE(client.call(kWrite, std::string("/a\0v", 4)).is_error());
@@ -49,7 +49,7 @@ TEST_F(StockDaemonTest, CDaemonKnowsExactlyTheDomainsOfTheFakeHypervisor) {
   EXPECT_EQ(give_to("n7"), "ENOENT");
 }
 
-TEST_F(StockDaemonTest, TwoDaemonsOfEachKindLiveSideBySide) {
+TEST_F(StockDaemonTest, MultipleDaemonsRunIndependently) {
   const StockDaemon c1 = StockDaemon::start_c(dir_.path() + "/c1");
   const StockDaemon c2 = StockDaemon::start_c(dir_.path() + "/c2");
   const StockDaemon o1 = StockDaemon::start_oxenstored(dir_.path() + "/o1");
@@ -61,7 +61,7 @@ TEST_F(StockDaemonTest, TwoDaemonsOfEachKindLiveSideBySide) {
   }
 }
 
-TEST_F(StockDaemonTest, DestructorEndsTheDaemon) {
+TEST_F(StockDaemonTest, DestructorKillsDaemon) {
   pid_t pid = 0;
   {
     const StockDaemon daemon = StockDaemon::start_c(dir_.path());
@@ -71,7 +71,7 @@ TEST_F(StockDaemonTest, DestructorEndsTheDaemon) {
   EXPECT_EQ(kill(pid, 0), -1);
 }
 
-TEST_F(StockDaemonTest, StartReportsTheOutputOfADaemonThatDoesNotComeUp) {
+TEST_F(StockDaemonTest, ThrowsIfDaemonFailsToStart) {
   std::filesystem::create_directories(dir_.path() + "/socket/blocked");
   try {
     StockDaemon::start_c(dir_.path());

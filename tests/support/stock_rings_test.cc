@@ -1,4 +1,4 @@
-// The fake machine and the fake guests, shown to be right by daemons that were written for Xen.
+// Validates FakeMachine and FakeGuest against the stock daemons, which were written for real Xen.
 #include <gtest/gtest.h>
 
 #include <optional>
@@ -17,13 +17,11 @@ using Events = std::vector<Event>;
 
 class StockRings : public ::testing::Test {
  protected:
-  void SetUp() override {
-    start();
-  }
+  void SetUp() override { start(); }
   virtual void start() { daemon_.emplace(StockDaemon::start_c(dir_.path(), "", machine_.dir())); }
   [[nodiscard]] WireClient connect() const { return WireClient(daemon_->socket_path()); }
 
-  // A guest that dom0 introduced, with a home of its own.
+  // Creates a guest and its domain path, and introduces it.
   FakeGuest guest(uint32_t domid) {
     machine_.create_domain(domid);
     WireClient dom0 = connect();
@@ -50,20 +48,20 @@ std::string node(std::string path, std::string_view value) {
   return path.append(value);
 }
 
-TEST_F(StockRings, A24_Dom0KernelTalksOverItsOwnRing) {
+TEST_F(StockRings, A24_ServesDom0KernelRing) {
   FakeGuest kernel(machine_.machine(), 0);
   EXPECT_EQ(kernel.call(kWrite, node("/a", "v")).payload, zstrings({"OK"}));
   EXPECT_EQ(connect().call(kRead, zstrings({"/a"})).payload, "v");
 }
 
-TEST_F(StockRings, A10_MessagesLargerThanTheRingPassBothWays) {
+TEST_F(StockRings, A10_TransfersMessagesLargerThanRing) {
   FakeGuest kernel(machine_.machine(), 0);
   const std::string value(4000, 'x');
   EXPECT_EQ(kernel.call(kWrite, node("/a", value)).payload, zstrings({"OK"}));
   for (int i = 0; i < 20; ++i) EXPECT_EQ(kernel.call(kRead, zstrings({"/a"})).payload, value);
 }
 
-TEST_F(StockRings, F2_AGuestIsServedOnceItIsIntroduced) {
+TEST_F(StockRings, F2_ServesGuestOnlyAfterIntroduce) {
   machine_.create_domain(5);
   FakeGuest early(machine_.machine(), 5);
   early.send({kGetDomainPath, 1, 0, zstrings({"5"})});
@@ -75,7 +73,7 @@ TEST_F(StockRings, F2_AGuestIsServedOnceItIsIntroduced) {
   EXPECT_EQ(five.call(kRead, zstrings({"/local/domain/5/name"})).payload, "five");
 }
 
-TEST_F(StockRings, B14_IntroduceOfADomainWithoutPageOrPortFails) {
+TEST_F(StockRings, B14_IntroduceFailsWithoutPageOrPort) {
   machine_.create_domain(5, {}, false);
   WireClient dom0 = connect();
   EXPECT_EQ(dom0.call(kIntroduce, zstrings({"5", "1", "1"})).error(), "EINVAL");
@@ -85,7 +83,7 @@ TEST_F(StockRings, B14_IntroduceOfADomainWithoutPageOrPortFails) {
             "EINVAL");
 }
 
-TEST_F(StockRings, C9_AGuestHasTheRightsOfAGuest) {
+TEST_F(StockRings, C9_EnforcesGuestPermissions) {
   FakeGuest five = guest(5);
   FakeGuest six = guest(6);
   five.call(kWrite, node("mine", "v"));
@@ -96,7 +94,7 @@ TEST_F(StockRings, C9_AGuestHasTheRightsOfAGuest) {
   EXPECT_EQ(five.call(kIntroduce, five.introduction()).error(), "EACCES");
 }
 
-TEST_F(StockRings, D3_WatchEventsReachAGuestThatWaitsForNothingElse) {
+TEST_F(StockRings, D3_DeliversWatchEventsToIdleGuest) {
   FakeGuest five = guest(5);
   five.call(kWatch, zstrings({"x", "t"}));
   EXPECT_EQ(five.drain(), (Events{{"x", "t"}}));
@@ -106,7 +104,7 @@ TEST_F(StockRings, D3_WatchEventsReachAGuestThatWaitsForNothingElse) {
   EXPECT_EQ(event->payload, zstrings({"x/y", "t"}));
 }
 
-TEST_F(StockRings, E5_AGuestsTransactionsCommitAndConflict) {
+TEST_F(StockRings, E5_GuestTransactionsCommitAndConflict) {
   FakeGuest five = guest(5);
   const auto start = [&] {
     return static_cast<uint32_t>(
@@ -124,7 +122,7 @@ TEST_F(StockRings, E5_AGuestsTransactionsCommitAndConflict) {
   EXPECT_EQ(five.call(kTransactionEnd, zstrings({"T"}), second).error(), "EAGAIN");
 }
 
-TEST_F(StockRings, D17_IntroductionShutdownAndDeathAreTold) {
+TEST_F(StockRings, D17_ReportsIntroductionShutdownAndDestruction) {
   WireClient dom0 = connect();
   dom0.call(kWatch, zstrings({"@introduceDomain", "i"}));
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
@@ -141,7 +139,7 @@ TEST_F(StockRings, D17_IntroductionShutdownAndDeathAreTold) {
   EXPECT_THROW(five.call(kRead, zstrings({"x"})), WireError);
 }
 
-TEST_F(StockRings, ACrashIsAShutdownToo) {
+TEST_F(StockRings, ReportsCrashAsShutdown) {
   WireClient dom0 = connect();
   FakeGuest five = guest(5);
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
@@ -150,7 +148,7 @@ TEST_F(StockRings, ACrashIsAShutdownToo) {
   EXPECT_EQ(dom0.receive()->payload, zstrings({"@releaseDomain", "r"}));
 }
 
-TEST_F(StockRings, F7_ADyingDomainStaysUntilItsPageIsUnmapped) {
+TEST_F(StockRings, F7_DyingDomainRemainsUntilPageIsUnmapped) {
   FakeGuest five = guest(5);
   daemon_->process().signal(SIGSTOP);
   machine_.destroy(5);
@@ -160,7 +158,7 @@ TEST_F(StockRings, F7_ADyingDomainStaysUntilItsPageIsUnmapped) {
   EXPECT_TRUE(machine_.gone(5));
 }
 
-TEST_F(StockRings, F8_ADomidComesAgainWithAnotherHandleAndAnEmptyPage) {
+TEST_F(StockRings, F8_ReusedDomidGetsNewHandleAndEmptyPage) {
   FakeGuest old = guest(5);
   old.call(kWrite, node("x", "old"));
   machine_.destroy(5);
@@ -170,7 +168,7 @@ TEST_F(StockRings, F8_ADomidComesAgainWithAnotherHandleAndAnEmptyPage) {
   EXPECT_THROW(old.call(kRead, zstrings({"x"})), WireError);
 }
 
-TEST_F(StockRings, F3_SoftResetAndReintroductionGiveTheGuestAFreshRing) {
+TEST_F(StockRings, F3_SoftResetAndReintroductionResetRing) {
   FakeGuest five = guest(5);
   five.call(kWrite, node("x", "v"));
   machine_.shutdown(5, kSoftReset);
@@ -181,7 +179,7 @@ TEST_F(StockRings, F3_SoftResetAndReintroductionGiveTheGuestAFreshRing) {
   EXPECT_EQ(five.call(kRead, zstrings({"x"})).payload, "v");
 }
 
-TEST_F(StockRings, A17_ABadIndexFreezesTheRingAndKeepsTheDomain) {
+TEST_F(StockRings, A17_InvalidIndexDisablesRingAndKeepsDomain) {
   FakeGuest five = guest(5);
   five.page().set(GuestPage::kReqProd, five.page().get(GuestPage::kReqCons) + kRingSize + 1);
   five.notify();
@@ -189,7 +187,7 @@ TEST_F(StockRings, A17_ABadIndexFreezesTheRingAndKeepsTheDomain) {
   EXPECT_EQ(connect().call(kIsDomainIntroduced, zstrings({"5"})).payload, zstrings({"T"}));
 }
 
-TEST_F(StockRings, F11_AGuestMayDieTogetherWithItsStubDomain) {
+TEST_F(StockRings, F11_DestroysGuestTogetherWithStubDomain) {
   FakeGuest five = guest(5);
   FakeGuest stub = guest(6);
   WireClient dom0 = connect();
@@ -201,7 +199,7 @@ TEST_F(StockRings, F11_AGuestMayDieTogetherWithItsStubDomain) {
   EXPECT_EQ(dom0.call(kIsDomainIntroduced, zstrings({"6"})).payload, zstrings({"F"}));
 }
 
-TEST_F(StockRings, PortsOfADaemonThatWasKilledCanBeBoundAgain) {
+TEST_F(StockRings, PortsCanBeReboundAfterDaemonIsKilled) {
   FakeGuest five = guest(5);
   auto& machine = machine_.machine();
   EXPECT_EQ(machine.port_status(5, five.port())->kind, fakexen::kInterdomain);
@@ -215,7 +213,7 @@ TEST_F(StockRings, PortsOfADaemonThatWasKilledCanBeBoundAgain) {
   EXPECT_EQ(kernel.call(kRead, zstrings({"/tool"})).payload, "");
 }
 
-TEST_F(OxenstoredRings, Dom0AndGuestsAreServed) {
+TEST_F(OxenstoredRings, ServesDom0AndGuests) {
   FakeGuest kernel(machine_.machine(), 0);
   EXPECT_EQ(kernel.call(kWrite, node("/a", "v")).payload, zstrings({"OK"}));
   FakeGuest five = guest(5);
@@ -224,7 +222,7 @@ TEST_F(OxenstoredRings, Dom0AndGuestsAreServed) {
   EXPECT_EQ(connect().call(kRead, zstrings({"/local/domain/5/x"})).payload, "v");
 }
 
-TEST_F(OxenstoredRings, F7_DeathIsNoticedAndTold) {
+TEST_F(OxenstoredRings, F7_ReportsShutdownAndDestruction) {
   WireClient dom0 = connect();
   FakeGuest five = guest(5);
   dom0.call(kWatch, zstrings({"@releaseDomain", "r"}));
@@ -236,8 +234,8 @@ TEST_F(OxenstoredRings, F7_DeathIsNoticedAndTold) {
   EXPECT_TRUE(machine_.gone(5));
 }
 
-// A22, F4: the frame counts for oxenstored, and the grant for C.
-TEST_F(OxenstoredRings, IntroduceWithAnotherFrameThanTheRingsFails) {
+// A22, F4: oxenstored maps the ring by frame number, whereas C xenstored uses the grant reference.
+TEST_F(OxenstoredRings, IntroduceFailsWithWrongFrameNumber) {
   const auto five = machine_.create_domain(5);
   EXPECT_EQ(
       connect().call(kIntroduce, zstrings({"5", "1", std::to_string(five.store_port)})).error(),

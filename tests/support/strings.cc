@@ -1,6 +1,7 @@
-// Optimised strings for programs whose own code is not. Of all copies of a template's function the
-// linker keeps the first, and this file comes first (VxsTargets.cmake). Without it even the product
-// calls the copies of the tests, and much of a test's time goes into them.
+// Optimised instantiations of the string templates for test programs, which are otherwise compiled
+// without optimisation. The linker keeps the first copy of each template function, and
+// VxsTargets.cmake links this file first. Without it, even product code would call the tests'
+// unoptimised copies, which would take up much of the run time.
 #include <map>
 #include <set>
 #include <string>

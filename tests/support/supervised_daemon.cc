@@ -31,7 +31,7 @@ VxenstoredOptions below_supervisor(VxenstoredOptions options, milliseconds backo
   return options;
 }
 
-/// Nobody may have waited for it yet.
+/// Returns true if the process has exited, even if it has not been reaped yet.
 bool is_dead(pid_t pid) {
   const std::string text = contents("/proc/" + std::to_string(pid) + "/stat");
   const auto name = text.rfind(')');
@@ -71,7 +71,7 @@ pid_t SupervisedDaemon::strike_daemon() const {
     pid = daemon();
     return pid > 0 && ::kill(pid, SIGKILL) == 0;
   });
-  if (!killed) throw std::runtime_error("there is no daemon to be killed:\n" + output());
+  if (!killed) throw std::runtime_error("cannot kill the daemon: it is not running:\n" + output());
   return pid;
 }
 
@@ -84,7 +84,7 @@ void SupervisedDaemon::hold_down() {
   process().signal(SIGSTOP);
   const pid_t daemon = strike_daemon();
   if (!eventually([&] { return is_dead(daemon); })) {
-    throw std::runtime_error("the daemon does not die");
+    throw std::runtime_error("the daemon did not exit after SIGKILL");
   }
 }
 

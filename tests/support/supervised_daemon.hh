@@ -1,4 +1,5 @@
-// The vxenstored of this build below its supervisor, to be killed.
+// Runs this build's vxenstored under its supervisor, so that tests can kill the daemon and have it
+// restarted.
 #pragma once
 
 #include <sys/types.h>
@@ -10,33 +11,36 @@
 
 namespace vxs::support {
 
-// The file of the session area that a supervisor keeps, below /proc; empty: it keeps none.
+// Returns the /proc path of the session area held by `supervisor`, or "" if it has none.
 std::string session_area_of(pid_t supervisor);
 
-// Its pid() is the supervisor's.
+// The inherited pid() and process() refer to the supervisor.
 class SupervisedDaemon : public VxenstoredProcess {
  public:
-  // As VxenstoredProcess, but that the wrapper is more options of the supervisor. `backoff_max`:
-  // the longest wait before a restart.
+  // Like VxenstoredProcess, except that `options.wrapper` holds extra supervisor options.
+  // `backoff_max` is the maximum delay before a restart.
   explicit SupervisedDaemon(VxenstoredOptions options = {},
                             std::chrono::milliseconds backoff_max = std::chrono::milliseconds(20));
-  // end().
+  // Calls shut_down().
   ~SupervisedDaemon();
   SupervisedDaemon(const SupervisedDaemon&) = delete;
   SupervisedDaemon& operator=(const SupervisedDaemon&) = delete;
 
-  // The daemon that runs now; 0 while there is none.
+  // Returns the PID of the current daemon, or 0 if none is running.
   [[nodiscard]] pid_t daemon() const;
-  // SIGKILL for the next one there is. Throws std::runtime_error if none comes.
+  // Waits until a daemon is running, sends it SIGKILL and returns its PID. Throws
+  // std::runtime_error on timeout.
   pid_t strike_daemon() const;
-  // The same; returns when that process is gone, not when there is another one.
+  // Kills the daemon and waits until it has exited. Does not wait for its replacement.
   void kill_daemon() const;
 
-  // The same, and the supervisor starts no other until go_on(): it stands still.
+  // Stops the supervisor with SIGSTOP and kills the daemon. No new daemon starts until
+  // resume_supervisor() is called.
   void hold_down();
   void go_on();
 
-  // Ends all there is, in order or by SIGKILL: a daemon whose supervisor is killed starts another.
+  // Shuts down the supervisor and the daemon cleanly. After `timeout`, kills all of their
+  // processes, because a daemon whose supervisor is killed would start a new supervisor.
   void end(std::chrono::milliseconds patience = kPatience);
 };
 

@@ -1,4 +1,4 @@
-// A private directory for the length of a test.
+// A private temporary directory for a test.
 #pragma once
 
 #include <string>
@@ -7,10 +7,10 @@ namespace vxs::support {
 
 class TempDir {
  public:
-  // Creates <parent>/vxs-XXXXXX, mode 0700; throws std::runtime_error. The
-  // name stays short, since unix socket names end at 107 bytes.
+  // Creates <parent>/vxs-XXXXXX with mode 0700, or throws std::runtime_error. The name is short
+  // because Unix socket paths are limited to 107 bytes.
   explicit TempDir(const std::string& parent = "/tmp");
-  // Removes it with everything in it.
+  // Removes the directory recursively.
   ~TempDir();
   TempDir(const TempDir&) = delete;
   TempDir& operator=(const TempDir&) = delete;
@@ -21,7 +21,8 @@ class TempDir {
   std::string path_;
 };
 
-// Removes a directory that a daemon may put files into meanwhile. Throws std::filesystem_error.
+// Recursively removes a directory in which a daemon may be creating files concurrently. Throws
+// std::filesystem::filesystem_error on failure.
 void remove_in_use(const std::string& directory);
 
 }  // namespace vxs::support

@@ -1,4 +1,4 @@
-// The vxenstored of this build, with everything it writes in a private place.
+// Runs this build's vxenstored with all of its files in a private directory.
 #pragma once
 
 #include <sys/types.h>
@@ -16,24 +16,24 @@
 namespace vxs::support {
 
 struct VxenstoredOptions {
-  std::vector<std::string> args{};           // after the standard ones
-  std::map<std::string, std::string> env{};  // besides XENSTORED_RUNDIR
-  std::string parent_dir = "/tmp";           // where the private directory is made
+  std::vector<std::string> args{};           // Appended to the standard arguments.
+  std::map<std::string, std::string> env{};  // Set in addition to XENSTORED_RUNDIR.
+  std::string parent_dir = "/tmp";           // Parent of the private directory.
   std::chrono::milliseconds start_timeout = kPatience;
-  // Added in front of the command line: a wrapper such as {"/usr/bin/strace", "-f"}.
+  // Prepended to the command line, for example {"/usr/bin/strace", "-f"}.
   std::vector<std::string> wrapper{};
-  // The directory of a fake machine (fake_machine.hh): the daemon runs with
-  // `--xen on` and tests/fakexen/libfakexen.so. Empty: `--xen off`.
+  // Directory of a fake machine (fake_machine.hh). If set, the daemon runs with `--xen on` and
+  // libfakexen.so preloaded. Otherwise it runs with `--xen off`.
   std::string machine{};
 };
 
-// Runs `$VXS_BUILD_DIR/daemon/vxenstored --no-fork --xen off|on --state-dir
-// <dir>/state --journal-dir <dir>/journal --pid-file <dir>/pid` with
-// XENSTORED_RUNDIR=<dir>. What it prints is in <dir>/output.
+// Runs `$VXS_BUILD_DIR/daemon/vxenstored --no-fork --xen off|on --state-dir <dir>/state
+// --journal-dir <dir>/journal --pid-file <dir>/pid` with XENSTORED_RUNDIR=<dir>. Its stdout and
+// stderr are written to <dir>/output.
 class VxenstoredProcess {
  public:
-  // Starts it and waits until READ / answers; throws std::runtime_error with
-  // its output if that does not happen, and with what to build if there is no such program.
+  // Starts the daemon and waits until it replies to READ /. Throws std::runtime_error with the
+  // daemon's output if it fails to start, or with a build hint if the binary is missing.
   explicit VxenstoredProcess(VxenstoredOptions options = {});
 
   [[nodiscard]] pid_t pid() const { return process_->pid(); }
@@ -44,18 +44,20 @@ class VxenstoredProcess {
   [[nodiscard]] std::string journal_dir() const { return dir() + "/journal"; }
   [[nodiscard]] std::string history_dir() const { return state_dir() + "/history.git"; }
   [[nodiscard]] std::string output_path() const { return dir() + "/output"; }
-  // Everything printed so far. Waits until no more comes, because a thread writes the log.
+  // Returns the output so far. The daemon logs asynchronously, so this first waits until the output
+  // stops growing.
   [[nodiscard]] std::string output() const;
   [[nodiscard]] VxenstoredOptions& options() { return options_; }
 
-  // SIGKILL, reaped; the directories stay.
+  // Sends SIGKILL and reaps the daemon. Its directories are kept.
   void kill9();
 
-  // Starts it on the same directories, after kill9 or terminate, or kills it
-  // first. Throws as the constructor does.
+  // Kills the daemon if it is still running, then starts it again with the same directories. Throws
+  // like the constructor.
   void restart();
 
-  // SIGTERM; the waitpid status, or nothing (and SIGKILL) after `timeout`.
+  // Sends SIGTERM and returns the waitpid() status. After `timeout`, sends SIGKILL and returns
+  // nullopt.
   std::optional<int> terminate(std::chrono::milliseconds timeout = kPatience);
 
  private:

@@ -15,14 +15,14 @@ namespace {
 
 class VxenstoredProcessTest : public ::testing::Test {};
 
-// A test that skipped then looked like one that passed.
-TEST_F(VxenstoredProcessTest, Bug_WithoutTheProgramATestFailsAndSaysWhatToBuild) {
+// Regression test: tests were skipped if the binary was missing, which looked like a pass.
+TEST_F(VxenstoredProcessTest, Bug_MissingBinaryThrowsWithBuildHint) {
   const std::string build = required_env("VXS_BUILD_DIR");
   const TempDir empty;
   setenv("VXS_BUILD_DIR", empty.path().c_str(), 1);
   try {
     const VxenstoredProcess daemon;
-    ADD_FAILURE() << "it started";
+    ADD_FAILURE() << "started although the binary is missing";
   } catch (const std::runtime_error& error) {
     EXPECT_NE(std::string(error.what()).find("ninja vxenstored"), std::string::npos)
         << error.what();
@@ -30,7 +30,7 @@ TEST_F(VxenstoredProcessTest, Bug_WithoutTheProgramATestFailsAndSaysWhatToBuild)
   setenv("VXS_BUILD_DIR", build.c_str(), 1);
 }
 
-TEST_F(VxenstoredProcessTest, KeepsEverythingItWritesInItsDirectory) {
+TEST_F(VxenstoredProcessTest, WritesFilesToPrivateDirectory) {
   const VxenstoredProcess daemon;
   WireClient client(daemon.socket_path());
   EXPECT_FALSE(client.call(kWrite, std::string("/a\0v", 4)).is_error());
@@ -38,7 +38,7 @@ TEST_F(VxenstoredProcessTest, KeepsEverythingItWritesInItsDirectory) {
   EXPECT_EQ(access(daemon.journal_dir().c_str(), F_OK), 0);
 }
 
-TEST_F(VxenstoredProcessTest, RestartAfterKill9FindsWhatWasAcknowledged) {
+TEST_F(VxenstoredProcessTest, AcknowledgedWriteSurvivesKillAndRestart) {
   VxenstoredProcess daemon;
   const pid_t first = daemon.pid();
   WireClient(daemon.socket_path()).call(kWrite, std::string("/a\0v", 4));
@@ -48,14 +48,14 @@ TEST_F(VxenstoredProcessTest, RestartAfterKill9FindsWhatWasAcknowledged) {
   EXPECT_EQ(WireClient(daemon.socket_path()).call(kRead, zstrings({"/a"})).payload, "v");
 }
 
-TEST_F(VxenstoredProcessTest, TerminateEndsItWithExitCode0) {
+TEST_F(VxenstoredProcessTest, TerminateExitsWithStatusZero) {
   VxenstoredProcess daemon;
   const auto status = daemon.terminate();
   ASSERT_TRUE(status);
   EXPECT_TRUE(WIFEXITED(*status) && WEXITSTATUS(*status) == 0) << daemon.output();
 }
 
-TEST_F(VxenstoredProcessTest, StartReportsTheOutputOfADaemonThatRefusesItsOptions) {
+TEST_F(VxenstoredProcessTest, ReportsDaemonOutputOnInvalidOption) {
   VxenstoredOptions options;
   options.args = {"--no-such-option"};
   try {

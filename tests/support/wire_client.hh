@@ -1,4 +1,4 @@
-// The raw client of frame_client.hh over a unix socket.
+// A raw Xenstore client (frame_client.hh) that uses a Unix socket.
 #pragma once
 
 #include "tests/support/frame_client.hh"
@@ -7,7 +7,7 @@ namespace vxs::support {
 
 class WireClient : public FrameClient {
  public:
-  // Connects; throws WireError.
+  // Connects to the socket. Throws WireError on failure.
   explicit WireClient(const std::string& socket_path);
   ~WireClient() override;
   WireClient(WireClient&& other) noexcept;
@@ -17,7 +17,7 @@ class WireClient : public FrameClient {
 
   void send_bytes(std::string_view bytes) override;
 
-  // Whether the daemon closed the connection, waiting at most `timeout`.
+  // Waits until the daemon closes the connection. Returns false on timeout.
   bool closed_by_peer(std::chrono::milliseconds timeout);
 
  protected:

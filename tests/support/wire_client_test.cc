@@ -19,12 +19,12 @@ class WireClientTest : public ::testing::Test {
   std::optional<StockDaemon> daemon_;
 };
 
-TEST(WireFormat, EncodeWritesTheHeaderOfA5) {
+TEST(WireFormat, EncodesHeaderAsInA5) {
   EXPECT_EQ(encode({kRead, 0x01020304, 7, "ab"}),
             std::string("\x02\0\0\0\x04\x03\x02\x01\x07\0\0\0\x02\0\0\0ab", 18));
 }
 
-TEST_F(WireClientTest, DrainReturnsTheEventsOfAnotherClientsWriteInOrder) {
+TEST_F(WireClientTest, DrainReturnsEventsInOrder) {
   WireClient watcher = connect();
   WireClient writer = connect();
   watcher.call(kWatch, zstrings({"/a", "t"}));
@@ -35,7 +35,7 @@ TEST_F(WireClientTest, DrainReturnsTheEventsOfAnotherClientsWriteInOrder) {
   EXPECT_TRUE(watcher.drain().empty());
 }
 
-TEST_F(WireClientTest, CallKeepsEventsApartFromReplies) {
+TEST_F(WireClientTest, CallSeparatesEventsFromReplies) {
   WireClient client = connect();
   client.call(kWatch, zstrings({"/a", "t"}));
   client.drain();
@@ -44,14 +44,14 @@ TEST_F(WireClientTest, CallKeepsEventsApartFromReplies) {
   EXPECT_EQ(client.take_events(), (std::vector<Event>{{"/a", "t"}}));
 }
 
-TEST_F(WireClientTest, ErrorsCarryTheirNameAndTheTransactionOfTheRequest) {
+TEST_F(WireClientTest, ErrorReplyHasNameAndTransactionId) {
   WireClient client = connect();
   const Frame frame = client.call(kRead, zstrings({"/none"}), 77);
   EXPECT_EQ(frame.error(), "ENOENT");
   EXPECT_EQ(frame.tx_id, 77U);
 }
 
-TEST_F(WireClientTest, SplitFramesAndSeveralAtOnceAreAnsweredInOrder) {
+TEST_F(WireClientTest, SplitAndPipelinedFramesGetRepliesInOrder) {
   WireClient client = connect();
   const std::string first = encode({kGetDomainPath, 1, 0, zstrings({"1"})});
   const std::string second = encode({kGetDomainPath, 2, 0, zstrings({"2"})});
@@ -61,13 +61,13 @@ TEST_F(WireClientTest, SplitFramesAndSeveralAtOnceAreAnsweredInOrder) {
   EXPECT_EQ(client.reply().req_id, 2U);
 }
 
-TEST_F(WireClientTest, A7_OverlongFrameIsSeenAsAClosedConnection) {
+TEST_F(WireClientTest, A7_OversizedFrameClosesConnection) {
   WireClient client = connect();
   client.send({kRead, 1, 0, std::string(4097, 'x')});
   EXPECT_TRUE(client.closed_by_peer(std::chrono::seconds(5)));
 }
 
-TEST_F(WireClientTest, ReceiveGivesUpAtTheTimeout) {
+TEST_F(WireClientTest, ReceiveTimesOut) {
   WireClient client = connect();
   EXPECT_EQ(client.receive(std::chrono::milliseconds(10)), std::nullopt);
   EXPECT_THROW(client.reply(std::chrono::milliseconds(10)), WireError);

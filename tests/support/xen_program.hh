@@ -1,4 +1,4 @@
-// The packaged programs of Xen, whose folder has Xen's version in its name.
+// Locates Xen's packaged programs, which are installed in a versioned directory.
 #pragma once
 
 #include <glob.h>
@@ -7,8 +7,8 @@
 
 namespace vxs::support {
 
-/// Where the program of that name is, such as /usr/lib/xen-4.17/bin/xenstored; of several versions
-/// the oldest. Where there is none, the pattern that was looked for.
+/// Returns the path of a program, such as /usr/lib/xen-4.17/bin/xenstored. Picks the oldest version
+/// if several are installed. If the program is not found, returns the glob pattern.
 inline std::string xen_program(const std::string& name) {
   const std::string pattern = "/usr/lib/xen-4.*/bin/" + name;
   glob_t found{};
