@@ -36,7 +36,7 @@ bool play_back_end(support::FrameClient& kernel, const Device& device) {
   }
   if (theirs == "5" && own != "5" && own != "6") return go("5");
   if (theirs == "6" && own == "5") return go("6");
-  return theirs == "1" && own == "6" && go("2");  // another driver begins
+  return theirs == "1" && own == "6" && go("2");  // Another frontend driver is starting.
 }
 
 bool play_front_end(support::FrameClient& guest, const Device& device) {
@@ -49,7 +49,7 @@ bool play_front_end(support::FrameClient& guest, const Device& device) {
     if (is_net) support::write(guest, device.front + "/rx-ring-ref", "769", tx);
     support::write(guest, device.front + "/event-channel", "9", tx);
     support::end(guest, tx);
-    // The guest may be without the right to it, as a real one.
+    // As on a real host, the guest may lack write permission.
     return support::write(guest, device.front + "/state", is_net ? "4" : "3").empty();
   }
   if (own == "3" && theirs == "4") {

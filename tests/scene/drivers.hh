@@ -1,5 +1,5 @@
-// The two ends of a device as Linux' drivers play them: they look at the other end and at the
-// hotplug script's nodes, and go on when they may.
+// Simulates the Xenbus state machines of the Linux frontend and backend drivers. Each call reads
+// the other end's state and the hotplug script's nodes, and makes at most one transition.
 #pragma once
 
 #include <string>
@@ -8,17 +8,17 @@
 
 namespace vxs::scene {
 
-/// One device of a VM, by the directories of its two ends.
+/// A device of a VM, identified by its frontend and backend directories.
 struct Device {
-  std::string kind, id;     ///< "vif", "0"
-  std::string front, back;  ///< "/local/domain/5/device/vif/0"
-  std::string script;       ///< "vif-bridge"; "": none is run
-  bool is_of_qemu = false;  ///< its back-end waits for no script
+  std::string kind, id;     ///< For example "vif" and "0".
+  std::string front, back;  ///< For example "/local/domain/5/device/vif/0".
+  std::string script;       ///< Hotplug script, such as "vif-bridge". Empty if there is none.
+  bool is_of_qemu = false;  ///< QEMU provides the backend, which does not wait for a script.
 };
 
-/// xen-netback, xen-blkback or QEMU, after one look. Whether it did something.
+/// Runs one step of xen-netback, xen-blkback or QEMU. Returns true if the state changed.
 bool play_back_end(support::FrameClient& kernel, const Device& device);
-/// xen-netfront or xen-blkfront, likewise.
+/// Runs one step of xen-netfront or xen-blkfront. Returns true if the state changed.
 bool play_front_end(support::FrameClient& guest, const Device& device);
 
 }  // namespace vxs::scene

@@ -1,4 +1,4 @@
-// What happens on the host of the scene besides the starts of VMs: what people ask about later.
+// Activity on the simulated host other than VM starts, for the tests to investigate.
 #pragma once
 
 #include <memory>
@@ -8,12 +8,15 @@
 
 namespace vxs::scene {
 
-/// - netadmin puts the vif of web1 on the bridge xenbr7;
-/// - xenopsd's transaction fails, because xl changes what it had read;
-/// - web2 writes its load 20 times a second for ten seconds;
-/// - tidy takes web2's data directory from it;
-/// - backupd makes /tool/backup with nodes that web1 may read, and cleanup removes it.
-/// `vms`: those of the starts, in their order.
+/// Simulates these events:
+/// - netadmin moves the vif of web1 to bridge xenbr7.
+/// - A transaction of xenopsd fails because xl changes a node that it has read.
+/// - web2 writes its load 20 times per second for ten seconds.
+/// - tidy revokes web2's access to its data directory.
+/// - backupd creates /tool/backup with a node that web1 may read, and cleanup removes the
+///   directory.
+///
+/// `vms` contains the VMs from starts.hh, in start order.
 void play_events(Host& host, const std::vector<std::unique_ptr<Vm>>& vms);
 
 }  // namespace vxs::scene

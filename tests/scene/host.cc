@@ -24,15 +24,17 @@ std::string built(const std::string& file) {
 Host::Host() {
   const std::string clock = dir_.path() + "/clock";
   const int file = open(clock.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (file < 0 || ftruncate(file, sizeof *ahead_us_) != 0) throw std::runtime_error("no clock");
+  if (file < 0 || ftruncate(file, sizeof *ahead_us_) != 0) {
+    throw std::runtime_error("cannot create the clock file");
+  }
   void* const page = mmap(nullptr, sizeof *ahead_us_, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
   close(file);
-  if (page == MAP_FAILED) throw std::runtime_error("no clock");
+  if (page == MAP_FAILED) throw std::runtime_error("cannot map the clock file");
   ahead_us_ = static_cast<std::int64_t*>(page);
 
   support::VxenstoredOptions options;
   options.machine = machine_.dir();
-  options.env = {{"SCENE_CLOCK", clock}, {"LD_PRELOAD", built("libscene_clock.so")}};
+  options.env = {{"VXS_SCENARIO_CLOCK", clock}, {"LD_PRELOAD", built("libscenario_clock.so")}};
   daemon_ = std::make_unique<support::VxenstoredProcess>(options);
   kernel_ = std::make_unique<support::FakeGuest>(machine_.machine(), 0);
   admin_ = std::make_unique<support::WireClient>(daemon_->socket_path());
@@ -40,12 +42,12 @@ Host::Host() {
 
 Host::~Host() {
   munmap(ahead_us_, sizeof *ahead_us_);
-  if (const char* const keep = std::getenv("SCENE_KEEP")) {
-    daemon_->kill9();  // so that no file comes or goes while the history is copied
+  if (const char* const keep = std::getenv("VXS_SCENARIO_OUTPUT")) {
+    daemon_->kill9();  // Keeps the files stable during the copy.
     std::error_code error;
     std::filesystem::copy(daemon_->history_dir(), std::string(keep) + "/history.git",
                           std::filesystem::copy_options::recursive, error);
-    if (error) std::cerr << "SCENE_KEEP: " << error.message() << '\n';
+    if (error) std::cerr << "VXS_SCENARIO_OUTPUT: " << error.message() << '\n';
   }
 }
 
@@ -54,7 +56,7 @@ void Host::pass(double seconds) { *ahead_us_ += static_cast<std::int64_t>(second
 Process Host::start(const std::string& name) {
   const std::string place = dir_.path() + '/' + std::to_string(++started_);
   std::filesystem::create_directory(place);
-  std::filesystem::create_symlink(built("scene-process"), place + '/' + name);
+  std::filesystem::create_symlink(built("scenario-process"), place + '/' + name);
   const std::string socket = place + "/socket";
   support::Command command;
   command.argv = {place + '/' + name, daemon_->socket_path(), socket};
@@ -63,23 +65,23 @@ Process Host::start(const std::string& name) {
   const bool listens = support::eventually([&] {
     try {
       client = std::make_unique<support::WireClient>(socket);
-    } catch (const support::WireError&) {  // not yet
+    } catch (const support::WireError&) {  // Not listening yet.
     }
     return client != nullptr;
   });
-  if (!listens) throw std::runtime_error(name + " does not start");
+  if (!listens) throw std::runtime_error("cannot connect to process " + name);
   return {std::move(child), std::move(client)};
 }
 
 void Host::settle() {
   const std::string end = std::to_string(++started_);
-  if (const auto error = support::write(*admin_, "/scene/end", end); !error.empty()) {
-    throw std::runtime_error("write: " + error);
+  if (const auto error = support::write(*admin_, "/scenario/end", end); !error.empty()) {
+    throw std::runtime_error("cannot write the end marker: " + error);
   }
   const bool is_there = support::eventually([&] {
-    return vxs({"at", "now", "read", "/scene/end"}).out == end + '\n';
+    return vxs({"at", "now", "read", "/scenario/end"}).out == end + '\n';
   });
-  if (!is_there) throw std::runtime_error("history does not come");
+  if (!is_there) throw std::runtime_error("timed out waiting for the history");
 }
 
 test::Outcome Host::vxs(std::vector<std::string> arguments) const {

@@ -1,5 +1,5 @@
-// A host without Xen on which VMs start: the real daemon on the fake machine, dom0's kernel on its
-// ring, and processes with names of their own. Its time of day goes as fast as a test wants.
+// A simulated Xen host: the real daemon on the fake machine, the dom0 kernel on its ring, and named
+// client processes. Tests can advance the daemon's wall clock.
 #pragma once
 
 #include <cstdint>
@@ -16,13 +16,14 @@
 
 namespace vxs::scene {
 
-/// "xl" or "vif-bridge": what history says did it.
+/// A Xenstore client process with a given name, such as "xl" or "vif-bridge". The history
+/// attributes the requests sent through client() to this process.
 class Process {
  public:
   Process(std::unique_ptr<support::ChildProcess> child, std::unique_ptr<support::WireClient> client)
       : child_(std::move(child)), client_(std::move(client)) {}
   [[nodiscard]] support::FrameClient& client() { return *client_; }
-  /// As the kernel's memory killer does it, in the middle of whatever it did.
+  /// Kills the process abruptly, as the OOM killer would.
   void die() { child_->kill9(); }
 
  private:
@@ -30,6 +31,7 @@ class Process {
   std::unique_ptr<support::WireClient> client_;
 };
 
+/// The constructor, start() and wait_for_history() throw std::runtime_error on failure.
 class Host {
  public:
   Host();
@@ -37,8 +39,9 @@ class Host {
   Host(const Host&) = delete;
   Host& operator=(const Host&) = delete;
 
-  /// Lets time pass, at once.
+  /// Advances the daemon's wall clock without sleeping.
   void pass(double seconds);
+  /// Starts a client process whose command name is `name`.
   [[nodiscard]] Process start(const std::string& name);
   [[nodiscard]] support::FakeMachine& machine() { return machine_; }
   [[nodiscard]] support::FakeGuest& kernel() { return *kernel_; }
@@ -47,7 +50,7 @@ class Host {
   [[nodiscard]] std::string dir() const { return dir_.path(); }
   [[nodiscard]] std::string history() const { return daemon_->history_dir(); }
 
-  /// Waits until history has all that happened so far.
+  /// Waits until the history contains all earlier changes.
   void settle();
   [[nodiscard]] test::Outcome vxs(std::vector<std::string> arguments) const;
 

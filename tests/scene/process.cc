@@ -1,5 +1,7 @@
-// A client of the daemon with a name and a pid of its own: it passes on what a test says to it.
-// Usage: NAME DAEMON-SOCKET OWN-SOCKET. It ends with the test's connection, or when it is killed.
+// A proxy that relays one test connection to the daemon, so that the daemon sees a client with a
+// distinct command name and pid. It exits when either connection closes.
+//
+// Usage: NAME DAEMON-SOCKET LISTEN-SOCKET
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/un.h>

@@ -1,4 +1,4 @@
-// What people ask about a host: each question is one command, asked of the scene.
+// Typical troubleshooting tasks on the recorded host. Each must take a single command.
 #include <gmock/gmock.h>
 
 #include <algorithm>
@@ -18,7 +18,7 @@ using testing::ContainsRegex;
 using testing::HasSubstr;
 using testing::Not;
 
-/// What vxs says; the test fails if it exits with another code.
+/// Runs vxs, checks its exit code and returns its standard output.
 std::string ask(const std::vector<std::string>& arguments, int exit_code = 0) {
   const test::Outcome outcome = scene().vxs(arguments);
   EXPECT_EQ(outcome.exit_code, exit_code) << outcome.out << outcome.err;
@@ -32,42 +32,43 @@ std::vector<std::string> lines_of(const std::string& text) {
   return lines;
 }
 
-/// The newest commit that these arguments of `vxs log` find.
+/// Returns the newest commit that `vxs log` finds with `arguments`.
 nlohmann::json newest(std::vector<std::string> arguments) {
   arguments.insert(arguments.begin(), {"--json", "log", "-n", "1"});
   return nlohmann::json::parse(ask(arguments), nullptr, false);
 }
 
-TEST(Questions, WhoChangedTheBridgeOfWeb1) {
+TEST(Questions, LogShowsWriterOfBridgeNode) {
   const std::string out = ask({"log", "-n", "1", "/local/domain/0/backend/vif/1/0/bridge"});
   EXPECT_THAT(out, HasSubstr("netadmin"));
   EXPECT_THAT(out, HasSubstr("xenbr0→xenbr7"));
 }
 
-TEST(Questions, WhenDidVif0ConnectAndHowLongWasEachStep) {
+TEST(Questions, WhyShowsDeviceStepDurations) {
   const std::string out = ask({"why", "web1", "vif 0"});
   EXPECT_THAT(out, HasSubstr("vif0: connected after "));
   EXPECT_THAT(out, ContainsRegex("[0-9:.]+ +\\+[0-9.]+ m?s +frontend +Connected"));
 }
 
-TEST(Questions, WhyDidTheTransactionOfXenopsdFail) {
+TEST(Questions, ConflictsShowsCauseOfFailedTransaction) {
   const std::string out = ask({"conflicts"});
   EXPECT_THAT(out, HasSubstr("xenopsd"));
   EXPECT_THAT(out, HasSubstr("READ /tool/pool/master conflicts with #"));
   EXPECT_THAT(out, HasSubstr("xl: write /tool/pool/master host1→host2"));
 }
 
-TEST(Questions, WhatDiffersBetweenAGoodAndABadStart) {
+TEST(Questions, DiffComparesSuccessfulAndFailedStart) {
   const std::string out = ask({"diff", "--starts", "web1", "bridge1"});
   EXPECT_THAT(out, HasSubstr("/bridge: xenbr0 → vmnet7\n"));
   EXPECT_THAT(out, HasSubstr("/hotplug-status: connected → error\n"));
   for (const char* const same : {"ring-ref", "event-channel", "frontend", "domid", "/name"}) {
     EXPECT_THAT(out, Not(HasSubstr("~ /local/domain/0/backend/vif/4/0/" + std::string(same))));
   }
-  EXPECT_EQ(lines_of(ask({"diff", "--starts", "web2", "again1"})).size(), 2U) << "two good ones";
+  EXPECT_EQ(lines_of(ask({"diff", "--starts", "web2", "again1"})).size(), 2U)
+      << "both starts succeeded";
 }
 
-TEST(Questions, WhatWasTheTreeAtATime) {
+TEST(Questions, AtShowsTreeAtGivenTime) {
   const auto removal = newest({"--by", "cleanup"});
   const std::string time = removal["time"];
   EXPECT_THAT(ask({"at", time, "ls", "/tool"}), Not(HasSubstr("backup")));
@@ -75,31 +76,31 @@ TEST(Questions, WhatWasTheTreeAtATime) {
   EXPECT_THAT(ask({"at", std::to_string(seq - 1), "ls", "/tool"}), HasSubstr(" last = \"monday\""));
 }
 
-TEST(Questions, RestoreADeletedSubtreeWithItsPermissions) {
+TEST(Questions, RestoreRecreatesSubtreeWithPermissions) {
   const std::int64_t seq = newest({"--by", "cleanup"})["seq"];
   const std::vector<std::string> command{"restore", "/tool/backup", "--at",
                                          std::to_string(seq - 1)};
   const std::string day = "/tool/backup/next/day";
   EXPECT_THAT(ask(command), HasSubstr("+ " + day + " = monday (n0,r1)\n"));
   support::FrameClient& admin = scene().admin();
-  EXPECT_EQ(support::read(admin, day), "ENOENT") << "only --apply does it";
+  EXPECT_EQ(support::read(admin, day), "ENOENT") << "the default is a dry run";
   std::vector<std::string> apply = command;
   apply.emplace_back("--apply");
   (void)ask(apply);
   EXPECT_EQ(support::read(admin, day), "monday");
   EXPECT_EQ(admin.call(support::kGetPerms, support::zstrings({day})).payload,
             support::zstrings({"n0", "r1"}));
-  EXPECT_EQ(ask(apply), "") << "there is nothing left to do";
+  EXPECT_EQ(ask(apply), "") << "a second restore changes nothing";
 }
 
-TEST(Questions, WhoWritesMost) {
+TEST(Questions, TopReportsBusiestWriter) {
   const auto lines = lines_of(ask({"top"}));
   ASSERT_GT(lines.size(), 2U);
   EXPECT_THAT(lines[2], ContainsRegex("20[0-9] +[12][0-9]  web2 \\(dom3\\) +web2:data/load$"));
   EXPECT_THAT(lines_of(ask({"top", "--by", "path"})).at(2), HasSubstr("web2:data/load"));
 }
 
-TEST(Questions, WhatWasJustBeforeTheCrashAndWhenWasIt) {
+TEST(Questions, LogShowsCrashTimeAndPrecedingChange) {
   const auto lines = lines_of(ask({"log", "--vm", "later1"}));
   const auto crash = std::ranges::find_if(
       lines, [](const std::string& line) { return line.ends_with("shutdown crash"); });
@@ -109,21 +110,21 @@ TEST(Questions, WhatWasJustBeforeTheCrashAndWhenWasIt) {
   EXPECT_THAT(*(crash + 1), HasSubstr("later1"));
 }
 
-TEST(Questions, WhyDidBridge1NotStart) {
+TEST(Questions, WhyReportsMissingBridge) {
   EXPECT_THAT(ask({"why", "bridge1"}, 1),
               ContainsRegex("^bridge1 \\(dom4\\): vif0 did not connect: .*vmnet7.*\nStarted "));
 }
 
-TEST(Questions, WhyHasSilent1NoNetwork) {
+TEST(Questions, WhyReportsUnresponsiveFrontend) {
   EXPECT_THAT(ask({"why", "silent1", "vif"}, 1),
               ContainsRegex("^silent1 .*never responded.*\nStarted "));
 }
 
-TEST(Questions, WhyDidAVmWithAReusedDomidFail) {
+TEST(Questions, WhyReportsReusedDomid) {
   EXPECT_THAT(ask({"why", "reused1"}, 1), ContainsRegex("^reused1 .*earlier[ \n]+dom.*\nStarted "));
 }
 
-TEST(Questions, WhichNodesOutlivedTheirDomain) {
+TEST(Questions, VmsListsOrphanedNodes) {
   const std::string out = ask({"vms", "--orphans"});
   EXPECT_THAT(out, ContainsRegex("earlier1 \\(dom12\\) .*destroyed, [0-9]+ orphaned nodes"));
   EXPECT_THAT(out, HasSubstr("\n    /local/domain/0/backend/vbd/12 "));
@@ -131,24 +132,24 @@ TEST(Questions, WhichNodesOutlivedTheirDomain) {
   EXPECT_THAT(out, Not(HasSubstr("stopped1")));
 }
 
-TEST(Questions, WhoTookADirectoryFromItsGuest) {
+TEST(Questions, LogShowsPermissionChange) {
   const std::string out = ask({"log", "--op", "perms", "-n", "1", "web2:data"});
   EXPECT_THAT(out, HasSubstr("tidy: perms /local/domain/3/data n0"));
 }
 
-TEST(Questions, WhatDidOneCommandWrite) {
+TEST(Questions, LogFiltersByCommand) {
   const auto lines = lines_of(ask({"log", "--by", "fix-perms"}));
   EXPECT_EQ(lines.size(), 2U);
   for (const std::string& line : lines) EXPECT_THAT(line, HasSubstr("fix-perms perms "));
 }
 
-TEST(Questions, SinceWhenDoesAnyVmHaveABridge) {
+TEST(Questions, LogFindsFirstUseOfValue) {
   const auto lines = lines_of(ask({"log", "--value", "xenbr7"}));
   ASSERT_FALSE(lines.empty());
   EXPECT_THAT(lines.back(), HasSubstr("netadmin"));
 }
 
-TEST(Questions, WhichCommitBrokeIt) {
+TEST(Questions, GitBisectFindsBreakingCommit) {
   const std::string clone = scene().dir() + "/clone";
   const std::string history = scene().history();
   const std::string path = ask({"path", "/local/domain/0/backend/vif/1/0/bridge"});

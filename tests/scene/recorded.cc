@@ -14,12 +14,12 @@
 namespace vxs::scene {
 namespace {
 
-/// Good and bad starts in turn, then what happens on a host besides.
+/// Alternates successful and failing VM starts, then simulates the other events.
 class Recording : public ::testing::Environment {
  public:
   void SetUp() override {
     host_ = std::make_unique<Host>();
-    std::cout << "hotplug scripts: " << (has_real_scripts() ? "Xen's own" : "stand-ins") << '\n';
+    std::cout << "hotplug scripts: " << (has_real_scripts() ? "real" : "simulated") << '\n';
     const std::vector<Start> failing = failing_starts();
     const std::vector<Start> healthy = healthy_starts();
     for (std::size_t i = 0; i < std::max(failing.size(), healthy.size()); ++i) {
@@ -48,7 +48,7 @@ class Recording : public ::testing::Environment {
 };
 
 auto* const recording = static_cast<Recording*>(
-    ::testing::AddGlobalTestEnvironment(new Recording()));  // gtest deletes it
+    ::testing::AddGlobalTestEnvironment(new Recording()));  // gtest takes ownership.
 
 }  // namespace
 

@@ -1,11 +1,13 @@
-// The scene as all tests of this program find it: played once, before the first of them.
+// Access to the recorded host that all tests in this program share. The scenario runs once, before
+// the first test.
 #pragma once
 
 #include "tests/scene/host.hh"
 
 namespace vxs::scene {
 
-/// The host after all starts (starts.hh) and events (events.hh), with history up to date.
+/// Returns the host after all VM starts (starts.hh) and events (events.hh). Its history is up to
+/// date.
 [[nodiscard]] Host& scene();
 
 }  // namespace vxs::scene

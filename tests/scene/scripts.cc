@@ -18,7 +18,7 @@ int run_shell(const std::string& text, std::map<std::string, std::string> enviro
   return status && WIFEXITED(*status) ? WEXITSTATUS(*status) : -1;
 }
 
-/// What the script would write.
+/// Writes the nodes that the real script would write. Returns true on success.
 bool stand_in(Host& host, const Device& device) {
   Process script = host.start(device.script);
   support::FrameClient& client = script.client();

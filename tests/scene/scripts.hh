@@ -1,4 +1,4 @@
-// Xen's hotplug scripts, as Debian has them in /etc/xen/scripts.
+// Runs or simulates the Xen hotplug scripts that Debian installs in /etc/xen/scripts.
 #pragma once
 
 #include "tests/scene/drivers.hh"
@@ -6,12 +6,13 @@
 
 namespace vxs::scene {
 
-/// Runs the script for a new device, in a network of its own that has the bridge xenbr0; whether it
-/// succeeded. If `own` is false, or this machine does not allow that, a process of the script's
-/// name writes what the script would.
+/// Runs the hotplug script for a new device and returns true on success. A vif script runs in a
+/// private network namespace that contains the bridge xenbr0. If `use_real_script` is false or the
+/// real scripts cannot run on this machine, a process with the script's name writes the same nodes
+/// instead.
 bool run_script(Host& host, const Device& device, bool own);
 
-/// Whether the real scripts run here.
+/// Returns true if the real scripts can run on this machine.
 [[nodiscard]] bool has_real_scripts();
 
 }  // namespace vxs::scene

@@ -9,7 +9,7 @@ using support::write;
 
 constexpr int kDisk = 51712;
 
-/// Created and introduced, with its disk.
+/// Creates and introduces a VM, and attaches its disk.
 Played with_disk(Host& host, std::uint32_t domid, const std::string& name,
                  bool has_own_scripts = false) {
   auto vm = std::make_unique<Vm>(host, domid, name);
@@ -59,8 +59,8 @@ Played toolstack_dies(Host& host, std::uint32_t domid) {
   return vm;
 }
 
-/// An earlier VM of that domid ended without a toolstack that cleaned up, so that dom0's driver
-/// keeps its device and does not look at the new one.
+/// An earlier VM with the same domid was destroyed without toolstack clean-up, so the dom0 driver
+/// still holds the old device and ignores the new one.
 Played domid_reused(Host& host, std::uint32_t domid) {
   {
     Played earlier = with_disk(host, domid, "earlier1");
@@ -84,7 +84,7 @@ Played module_absent(Host& host, std::uint32_t domid) {
   return vm;
 }
 
-/// A boot loader closed the network card, and the kernel's driver begins from Initialising only.
+/// A boot loader closed the vif, but the kernel driver starts only from the Initialising state.
 Played front_end_stuck(Host& host, std::uint32_t domid) {
   Played vm = with_disk(host, domid, "stuck1");
   vm->attach("vif", 0);
@@ -119,7 +119,7 @@ Played guest_crashes(Host& host, std::uint32_t domid) {
   return vm;
 }
 
-// --- healthy -------------------------------------------------------------------
+// Successful starts.
 
 Played plain(Host& host, std::uint32_t domid, const std::string& name) {
   Played vm = with_disk(host, domid, name, name == "web1");
@@ -163,7 +163,8 @@ Played disk_of_qemu(Host& host, std::uint32_t domid) {
   return vm;
 }
 
-/// Windows' driver closes what a boot loader may have left, and begins then.
+/// The Windows driver first closes the device, in case a boot loader left it open, and then
+/// connects.
 Played closes_first(Host& host, std::uint32_t domid) {
   Played vm = with_disk(host, domid, "win1");
   vm->attach("vif", 0);

@@ -1,4 +1,4 @@
-// The VMs of the scene: ten whose start fails, each for a reason of its own, and ten that start.
+// The VM starts in the scenario: ten that fail, each for a different reason, and ten that succeed.
 #pragma once
 
 #include <functional>
@@ -11,9 +11,9 @@
 namespace vxs::scene {
 
 struct Start {
-  std::string vm;                   ///< its name
-  std::string cause, device, text;  ///< what `vxs why` is to say; "": it started
-  /// Plays it. What it returns lives until the scene ends.
+  std::string vm;                   ///< The VM's name.
+  std::string cause, device, text;  ///< Expected `vxs why` result; empty on success.
+  /// Simulates the start. The returned VM must stay alive until the scenario ends.
   std::function<std::unique_ptr<Vm>(Host& host, std::uint32_t domid)> play;
 };
 

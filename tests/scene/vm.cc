@@ -14,7 +14,7 @@ using support::kRm;
 using support::kSetPerms;
 using support::zstrings;
 
-// libxl's, in seconds.
+// The timeouts of libxl, in seconds.
 constexpr double kInitTimeout = 10;
 constexpr double kHotplugTimeout = 40;
 
@@ -22,9 +22,10 @@ void expect(const std::string& error, const std::string& what) {
   if (!error.empty()) throw std::runtime_error(what + ": " + error);
 }
 
-/// "KEY=VALUE …"
+/// Node names and their values.
 using Keys = std::vector<std::pair<std::string, std::string>>;
 
+// Parses space-separated KEY=VALUE pairs.
 Keys keys_of(const std::string& text) {
   Keys keys;
   std::istringstream words(text);
@@ -57,14 +58,14 @@ Vm::Vm(Host& host, std::uint32_t domid, std::string name)
       number_(std::to_string(domid)),
       name_(std::move(name)),
       xl_(host.start("xl")) {
-  host_.machine().gone(domid_);  // one before it may be dying
+  host_.machine().gone(domid_);  // Wait for any previous domain with this domid to disappear.
   host_.machine().create_domain(domid_);
   guest_ = std::make_unique<support::FakeGuest>(host_.machine().machine(), domid_);
 }
 
 void Vm::create() {
   make_home();
-  host_.pass(0.3);  // loads the kernel
+  host_.pass(0.3);  // xl loads the kernel.
   introduce();
 }
 
@@ -76,7 +77,7 @@ void Vm::make_home() {
   make_directory(xl(), tx, home() + "/control/shutdown", "n" + number_, "r0");
   make_directory(xl(), tx, home() + "/data", "n" + number_, "r0");
   write_keys(xl(), tx, home(), {{"console/ring-ref", "1"}, {"console/port", "2"}});
-  expect(support::end(xl(), tx), "the home's transaction");
+  expect(support::end(xl(), tx), "domain creation transaction");
 }
 
 void Vm::introduce() {
@@ -108,12 +109,12 @@ Device& Vm::add_nodes(const std::string& kind, int id, const std::string& extra)
   if (!device.script.empty()) {
     write_keys(xl(), tx, device.back, {{"script", "/etc/xen/scripts/" + device.script}});
   }
-  // '!': Xen's script does not look whether others have the disk.
+  // With "!" in the mode, the block script skips its check for other users of the disk.
   if (kind == "vbd") write_keys(xl(), tx, device.back, {{"params", "/dev/loop0"}, {"mode", "w!"}});
   if (kind == "vif")
     write_keys(xl(), tx, device.back, {{"bridge", "xenbr0"}, {"hotplug-status", ""}});
   write_keys(xl(), tx, device.back, keys_of(extra));
-  expect(support::end(xl(), tx), "the device's transaction");
+  expect(support::end(xl(), tx), "device creation transaction");
   devices_.push_back(device);
   return devices_.back();
 }
@@ -178,7 +179,7 @@ void Vm::detach(const Device& device) {
   const std::uint32_t tx = support::begin(xl());
   support::write(xl(), device.back + "/online", "0", tx);
   support::write(xl(), device.back + "/state", "5", tx);
-  expect(support::end(xl(), tx), "the removal's transaction");
+  expect(support::end(xl(), tx), "device removal transaction");
   host_.pass(0.1);
   remove(device.front);
   remove(device.back);
@@ -195,7 +196,7 @@ void Vm::destroy() {
 }
 
 void Vm::remove(const std::string& path) {
-  // As libxl, with the directories above that are empty then.
+  // Like libxl, also remove parent directories that become empty.
   for (std::string each = path; each.size() > 1; each.resize(each.rfind('/'))) {
     if (!xl().call(support::kDirectory, zstrings({each})).payload.empty() && each != path) return;
     xl().call(kRm, zstrings({each}));

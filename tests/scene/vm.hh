@@ -1,5 +1,6 @@
-// One VM and who takes part in its start: xl with the nodes and time-outs of libxl, dom0's
-// back-ends, hotplug scripts, the guest. A test says what is missing.
+// Simulates a VM and the components involved in starting it: xl (with the nodes and timeouts of
+// libxl), the dom0 backends, the hotplug scripts and the guest. Tests inject failures through
+// `faults`.
 #pragma once
 
 #include <memory>
@@ -14,29 +15,30 @@ namespace vxs::scene {
 
 class Vm {
  public:
-  /// What goes wrong. Nothing, unless a test says so.
+  /// Failures to inject. All are disabled by default.
   struct Faults {
     bool no_back_end_driver = false;
     bool script_hangs = false;
-    std::set<std::string> guest_ignores{};  ///< "vif/0"
+    std::set<std::string> guest_ignores{};  ///< Devices without a frontend driver, such as "vif/0".
   };
 
   Vm(Host& host, std::uint32_t domid, std::string name);
 
-  /// As `xl create` until the VM is introduced.
+  /// Simulates `xl create` up to and including XS_INTRODUCE.
   void create();
   void make_home();
   void introduce();
-  /// The nodes of a device, and no more.
+  /// Writes a device's nodes without waiting for drivers or running scripts. `extra_keys` contains
+  /// additional backend nodes as space-separated KEY=VALUE pairs.
   Device& add_nodes(const std::string& kind, int id, const std::string& keys_of_back_end = {});
-  /// All that libxl does for it. False if it gave up, and removed the VM.
+  /// Adds a device as libxl does. On failure, destroys the VM and returns false.
   bool attach(const std::string& kind, int id, const std::string& extra = {});
-  /// The drivers of guest and dom0, until none has anything to do.
+  /// Runs the frontend and backend drivers until no state changes.
   void run();
-  void boot();  ///< the guest is unpaused: its drivers begin two seconds later
+  void boot();  ///< Unpauses the guest. Its drivers start two seconds later.
   void crash();
-  void shut_down();  ///< in order, with all devices closed
-  void destroy();    ///< xl removes the nodes and the domain
+  void shut_down();  ///< Shuts down cleanly, closing all devices.
+  void destroy();    ///< Removes the domain and its nodes, as xl does.
   void detach(const Device& device);
 
   [[nodiscard]] Device& device(std::size_t index) { return devices_.at(index); }
@@ -45,7 +47,8 @@ class Vm {
   [[nodiscard]] support::FrameClient& guest() { return *guest_; }
   [[nodiscard]] std::string home() const { return "/local/domain/" + number_; }
   Faults faults;
-  bool has_own_scripts = false;  ///< Xen's own, which take a while; else what they would write
+  /// Runs Xen's real hotplug scripts, which are slow, instead of simulating them.
+  bool has_own_scripts = false;
 
  private:
   void remove(const std::string& path);

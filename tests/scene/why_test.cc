@@ -1,4 +1,5 @@
-// `vxs why` on the scene: the right cause for each start that failed, and none for the others.
+// Checks that `vxs why` reports the correct cause for each failed start in the scenario, and no
+// cause for a successful start.
 #include <gmock/gmock.h>
 
 #include <nlohmann/json.hpp>
@@ -46,19 +47,19 @@ class Why : public ::testing::Test {
     EXPECT_NE(json["cause"]["message"].get<std::string>().find(start.text), std::string::npos);
     EXPECT_THAT(verdict, HasSubstr(start.device));
     EXPECT_NE(failed, std::string::npos);
-    EXPECT_EQ(text.out.rfind("FAILED"), failed) << "one cause only";
+    EXPECT_EQ(text.out.rfind("FAILED"), failed) << "only one device is marked as failed";
   }
 };
 
-TEST_F(Why, NamesTheCauseOfEachFailedStart) {
+TEST_F(Why, ReportsCauseOfEachFailedStart) {
   for (const Start& start : failing_starts()) check(start);
 }
 
-TEST_F(Why, NamesNoneForAHealthyStart) {
+TEST_F(Why, ReportsNoCauseForHealthyStart) {
   for (const Start& start : healthy_starts()) check(start);
 }
 
-TEST_F(Why, ShowsTheStepsOfADeviceThatIsAskedFor) {
+TEST_F(Why, ShowsStepsOfRequestedDevice) {
   const test::Outcome outcome = scene().vxs({"why", "slow1", "vif 0"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_NE(outcome.out.find("frontend  Connected"), std::string::npos) << outcome.out;
@@ -89,7 +90,7 @@ TEST_F(Why, UnknownDeviceErrorListsDevices) {
   EXPECT_THAT(outcome.err, HasSubstr("cannot find device 'xvdb': web1 (dom1) has xvda, vif0\n"));
 }
 
-TEST_F(Why, ReportsACrashFirst) {
+TEST_F(Why, ReportsCrashFirst) {
   const test::Outcome outcome = scene().vxs({"why", "later1"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.err;
   EXPECT_THAT(outcome.out, ContainsRegex("^later1 \\(dom[0-9]+\\) crashed at "));

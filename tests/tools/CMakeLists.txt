@@ -12,14 +12,14 @@ if(TARGET vxs_history_test_support)
   vxs_test(history_reader_writer_test
     SOURCES writer_test.cc
     LINK vxs_history_reader vxs_history_test_support)
-  vxs_test(vxs_folded_test
+  vxs_test(vxs_squashed_test
     SOURCES folded_test.cc retention_test.cc vm_test.cc
     LINK vxs_history_test_support vxs_tools_test_support nlohmann_json::nlohmann_json util)
-  add_dependencies(vxs_folded_test vxs)
-  vxs_test(vxs_questions_test
+  add_dependencies(vxs_squashed_test vxs)
+  vxs_test(vxs_query_latency_test
     SOURCES questions_test.cc
     LINK vxs_history_test_support vxs_tools_test_support)
-  add_dependencies(vxs_questions_test vxs)
+  add_dependencies(vxs_query_latency_test vxs)
 endif()
 
 vxs_test(vxs_test

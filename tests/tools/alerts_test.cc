@@ -1,4 +1,4 @@
-// `vxs status`, the metrics and the alert rules agree on what counts as a problem.
+// Checks that `vxs status`, the metrics and the alert rules report the same problems.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -32,9 +32,10 @@ constexpr std::int64_t kNowUs = 1'700'000'000'000'000;
 constexpr std::int64_t kJustRecentUs = kNowUs - tools::kRecentUs + 1;
 constexpr std::int64_t kTooOldUs = kNowUs - tools::kRecentUs;
 
-/// A healthy host, except for `lines` in the daemon's status.
+/// Returns the snapshot of a healthy host, with `lines` overriding the daemon's status and `modify`
+/// applied to the result.
 Survey host_with(DaemonStatus lines, const std::function<void(Survey&)>& change = {}) {
-  // The first occurrence of a key is used.
+  // The first occurrence of a key takes precedence, so append the defaults.
   lines.insert(lines.end(), {{"supervisor", "running"},
                              {"host-ring", "ok"},
                              {"journal", "ok"},
@@ -59,7 +60,7 @@ Survey crashed_at(std::int64_t time_us, bool down = false) {
   });
 }
 
-/// Adds an incident of a dom0 watcher, or of guest `domid`, to `survey`.
+/// Adds a missed-events incident to `health`, for a dom0 watcher or for guest `domid`.
 Survey missed_at(std::int64_t time_us, const std::string& watcher, int domid = 0,
                  Survey survey = host_with({})) {
   const std::string key = domid == 0 ? "missed-events" : "guest-missed-events";
@@ -119,7 +120,7 @@ std::vector<Scenario> scenarios() {
       {"crash loop", crashed_at(kNowUs, true), {"daemon-down", "daemon-crashed"}},
       {"old crash", crashed_at(kTooOldUs)},
       {"many graceful restarts", host_with({{"restarts", "50"}})},
-      {"frozen host ring", host_with({{"host-ring", "disabled"}}), {"host-ring-unserved"}},
+      {"disabled host ring", host_with({{"host-ring", "disabled"}}), {"host-ring-unserved"}},
       {"unattached host ring", host_with({{"host-ring", "unattached"}}), {"host-ring-unserved"}},
       {"unattached guests", host_with({{"unserved-rings", "2"}}), {"guest-rings-unserved"}},
       {"missed events", missed_at(kJustRecentUs, "dom0"), {"events-missed"}},
@@ -151,7 +152,7 @@ std::vector<Scenario> scenarios() {
        host_with({{"history-over-quota-domains", "dom5"}}),
        {"history-quota-exceeded"}},
       {"no supervisor", host_with({{"supervisor", "none"}}), {"unsupervised"}},
-      {"volatile connections", host_with({{"supervisor", "disabled"}})},
+      {"connections not preserved", host_with({{"supervisor", "disabled"}})},
       {"poison request", host_with({{"poison-requests", "1"}}), {"poison-requests"}},
       {"quota", over_quota_at(kJustRecentUs), {"guest-quota-exceeded"}},
       {"old quota", over_quota_at(kTooOldUs)},
@@ -159,7 +160,7 @@ std::vector<Scenario> scenarios() {
       {"replication lag",
        replicating({{"etcd", "ok"}, {"lag-seconds", "60.1"}}),
        {"replication-lagging"}},
-      {"replicator silent", replicating({{"error", "silent"}}), {"replication-lagging"}},
+      {"replicator not responding", replicating({{"error", "silent"}}), {"replication-lagging"}},
       {"no quorum", replicating({{"etcd", "no quorum"}}), {"replication-no-quorum"}},
   };
 }
@@ -172,9 +173,9 @@ std::vector<std::smatch> matches(const std::string& text, const std::regex& patt
   return {std::sregex_iterator(text.begin(), text.end(), pattern), std::sregex_iterator()};
 }
 
-TEST(Alerts, EachProblemHasOneAlertOfItsSeverityAndEachAlertHasAProblem) {
+TEST(Alerts, ProblemsAndAlertsMatchOneToOneWithSameSeverity) {
   const std::string rules = support::contents(rules_path());
-  // A rule of any other form could add a threshold or a time window of its own.
+  // Every rule must have this form. Any other form could add its own threshold or time window.
   const std::regex problem_rule(R"re(- alert: \w+
  +expr: vxenstored_problem\{problem="([a-z-]+)"\} == 1(?:
  +for: 1m)?
@@ -188,7 +189,8 @@ TEST(Alerts, EachProblemHasOneAlertOfItsSeverityAndEachAlertHasAProblem) {
   const std::string others = std::regex_replace(rules, problem_rule, "");
   const auto other_alerts = matches(others, std::regex(R"(\balert: *(\S+))"));
   ASSERT_EQ(other_alerts.size(), 1U) << others;
-  EXPECT_EQ(other_alerts[0][1], "XenstoreMetricsStale") << "reports a failure of the monitoring";
+  EXPECT_EQ(other_alerts[0][1], "XenstoreMetricsStale")
+      << "only the self-monitoring alert may differ";
 }
 
 TEST(Alerts, StatusAndMetricsReportTheSameProblemsInEachScenario) {
@@ -208,7 +210,7 @@ TEST(Alerts, StatusAndMetricsReportTheSameProblemsInEachScenario) {
   EXPECT_EQ(covered.size(), tools::kProblemKinds.size()) << "each problem needs a scenario";
 }
 
-TEST(Alerts, EachProblemIsInTheManual) {
+TEST(Alerts, EveryProblemIsDocumentedInManPage) {
   const std::string manual =
       support::contents(support::required_env("VXS_SOURCE_DIR") + "/tools/man/vxs-admin.1");
   for (const auto& kind : tools::kProblemKinds) {
@@ -216,7 +218,8 @@ TEST(Alerts, EachProblemIsInTheManual) {
   }
 }
 
-/// A `promtool test rules` case: the scenario's metrics make exactly its problems fire.
+/// Builds a `promtool test rules` case, which checks that the scenario's metrics fire exactly the
+/// alerts for its problems.
 nlohmann::json promtool_case(const Scenario& scenario) {
   using nlohmann::json;
   json series = json::array();
@@ -259,7 +262,7 @@ TEST(Alerts, PrometheusFiresForExactlyTheProblemsThatStatusReports) {
       << support::contents(command.output);
 }
 
-TEST(WatchEventProblems, TheAdviceDependsOnTheWatcher) {
+TEST(WatchEventProblems, AdviceDependsOnWatcher) {
   const auto problem = [](const Survey& survey) { return tools::find_troubles(survey).at(0); };
   const auto client = problem(missed_at(kNowUs, "dom0 connection 7 (pid 123 xl)"));
   EXPECT_TRUE(client.urgent());
@@ -287,7 +290,7 @@ TEST(WatchEventProblems, HostAndGuestLossesAreSeparateProblemsAndBothAreCounted)
   EXPECT_THAT(metrics, HasSubstr("\nvxenstored_missed_watch_events_total 6\n"));
 }
 
-TEST(RingProblems, AnUnservedGuestIsOnlyAWarning) {
+TEST(RingProblems, UnservedGuestIsOnlyAWarning) {
   const auto problem =
       tools::find_troubles(host_with({{"unserved-rings", "1"}, {"unserved-rings-domains", "dom5"}}))
           .at(0);
@@ -295,7 +298,7 @@ TEST(RingProblems, AnUnservedGuestIsOnlyAWarning) {
   EXPECT_THAT(problem.what, HasSubstr("(dom5) has been unable to use Xenstore since"));
 }
 
-TEST(DaemonDown, OnlyAnAbsentDaemonIsToBeStarted) {
+TEST(DaemonDown, SuggestsStartingOnlyIfDaemonIsNotRunning) {
   const auto advice = [](const std::string& error) {
     Survey survey = host_with({});
     survey.location.socket = "/s";

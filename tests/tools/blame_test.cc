@@ -1,3 +1,5 @@
+// Tests of reader::blame() on the sample history.
+
 #include "store/history_reader/blame.hh"
 
 #include <gtest/gtest.h>
@@ -8,7 +10,7 @@
 namespace vxs::store::reader {
 namespace {
 
-TEST(BlameTest, NamesTheTransactionsOwnCommitForAMergedValue) {
+TEST(BlameTest, AttributesMergedValueToTransactionCommit) {
   const support::TempDir dir;
   test::LayoutRepo writer(dir.path() + "/history.git");
   const test::SampleHistory history = test::write_sample_history(writer);
@@ -22,7 +24,7 @@ TEST(BlameTest, NamesTheTransactionsOwnCommitForAMergedValue) {
   EXPECT_EQ(nodes->front().perms_by.commit.id, history.domain);
 }
 
-TEST(BlameTest, FollowsALeafIntoItsDirectoryAndBucket) {
+TEST(BlameTest, FollowsLeafIntoDirectoryAndBucket) {
   const support::TempDir dir;
   test::LayoutRepo writer(dir.path() + "/history.git");
   const test::SampleHistory history = test::write_sample_history(writer);
@@ -38,7 +40,7 @@ TEST(BlameTest, FollowsALeafIntoItsDirectoryAndBucket) {
   EXPECT_EQ((*nodes)[4].value_by.commit.id, history.beside);
 }
 
-TEST(BlameTest, AMissingNodeHasNobodyToBlame) {
+TEST(BlameTest, ReturnsNothingForMissingNode) {
   const support::TempDir dir;
   test::LayoutRepo writer(dir.path() + "/history.git");
   const test::SampleHistory history = test::write_sample_history(writer);

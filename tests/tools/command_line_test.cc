@@ -1,3 +1,5 @@
+// Tests of command-line parsing: help, usage errors, global options and exit codes.
+
 #include <gmock/gmock.h>
 
 #include "tests/tools/fixture.hh"
@@ -9,7 +11,7 @@ using testing::HasSubstr;
 
 using CommandLineTest = SampleTest;
 
-TEST_F(CommandLineTest, HelpAndVersionAreNoErrors) {
+TEST_F(CommandLineTest, HelpAndVersionSucceed) {
   const Outcome help = vxs({"--help"});
   EXPECT_EQ(help.exit_code, 0);
   EXPECT_THAT(help.out, HasSubstr("blame"));
@@ -19,7 +21,7 @@ TEST_F(CommandLineTest, HelpAndVersionAreNoErrors) {
   EXPECT_THAT(version.out, testing::StartsWith("vxs 0."));
 }
 
-TEST_F(CommandLineTest, UsageErrorsAreExitCodeTwo) {
+TEST_F(CommandLineTest, UsageErrorsExitWithCode2) {
   for (const auto& arguments : std::vector<std::vector<std::string>>{{},
                                                                      {"nonsense"},
                                                                      {"log", "--nonsense"},
@@ -53,7 +55,7 @@ TEST_F(CommandLineTest, HelpAndVersionAreAlsoCommands) {
   EXPECT_EQ(vxs({"version"}).out, vxs({"--version"}).out);
 }
 
-TEST_F(CommandLineTest, UsageErrorsNameTheMistakeAndTheCommand) {
+TEST_F(CommandLineTest, UsageErrorsShowCauseAndUsageLine) {
   struct Case {
     std::vector<std::string> arguments;
     std::string message, usage;
@@ -103,7 +105,7 @@ TEST_F(CommandLineTest, GlobalOptionsWorkAfterTheCommand) {
   EXPECT_EQ(run_vxs({"pin", "list", "--state-dir", dir_.path()}, environment()).exit_code, 0);
 }
 
-TEST_F(CommandLineTest, AMissingRepositoryIsExitCodeThree) {
+TEST_F(CommandLineTest, MissingRepositoryExitsWithCode3) {
   for (const auto& arguments : std::vector<std::vector<std::string>>{{"log"},
                                                                      {"show", "1"},
                                                                      {"at", "now", "ls", "/"},
@@ -125,7 +127,7 @@ TEST_F(CommandLineTest, AMissingRepositoryIsExitCodeThree) {
   }
 }
 
-TEST_F(CommandLineTest, FindsTheStateDirectoryAsTheDaemonDoes) {
+TEST_F(CommandLineTest, LocatesStateDirectoryLikeDaemon) {
   const std::string state = dir_.path() + "/run/state";
   ASSERT_EQ(std::system(
                 ("mkdir -p " + dir_.path() + "/run && ln -s " + dir_.path() + " " + state).c_str()),
@@ -141,9 +143,9 @@ TEST_F(CommandLineTest, FindsTheStateDirectoryAsTheDaemonDoes) {
       2);
 }
 
-TEST_F(CommandLineTest, ReadsACloneWithoutAStateDirectory) {
+TEST_F(CommandLineTest, ReadsCloneWithoutStateDirectory) {
   const std::string clone = dir_.path() + "/clone.git";
-  ASSERT_EQ(std::system("git --version >/dev/null"), 0) << "to get it: apt install git";
+  ASSERT_EQ(std::system("git --version >/dev/null"), 0) << "git is required (apt install git)";
   ASSERT_EQ(std::system(("git clone -q --mirror " + repository_.path() + " " + clone).c_str()), 0);
   EXPECT_EQ(run_vxs({"--repository", clone, "log"}, {}).out, vxs({"log"}).out);
   EXPECT_EQ(run_vxs({"--repository", clone, "conflicts"}, {}).out, vxs({"conflicts"}).out);

@@ -1,4 +1,4 @@
-// vxs beside a running vxenstored.
+// Tests of vxs against a running vxenstored.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <unistd.h>
@@ -22,12 +22,13 @@ namespace {
 using support::zstrings;
 using testing::HasSubstr;
 
-/// Changes a byte of `text` in the first file that has it.
+/// Corrupts the first byte of `text` in the first file in `directory` that contains it. Returns
+/// false if no file does or the write fails.
 bool damage(const std::string& directory, const std::string& text) {
   for (const auto& entry : std::filesystem::directory_iterator(directory)) {
     std::fstream file(entry.path(), std::ios::in | std::ios::out | std::ios::binary);
-    const std::string all = support::contents(entry.path());
-    const auto at = all.find(text);
+    const std::string contents = support::contents(entry.path());
+    const auto at = contents.find(text);
     if (at == std::string::npos) continue;
     file.clear();
     file.seekp(static_cast<std::streamoff>(at));
@@ -43,7 +44,8 @@ class DaemonTest : public testing::Test {
   [[nodiscard]] Outcome vxs(const std::vector<std::string>& arguments) const {
     return run_vxs(arguments, {{"XENSTORED_RUNDIR", daemon_->dir()}, {"XENSTORED_PATH", ""}});
   }
-  /// Runs vxs until it succeeds, because a busy machine may need longer than vxs waits.
+  /// Retries vxs until it succeeds and prints output. On a loaded machine, the history may lag for
+  /// longer than vxs waits.
   [[nodiscard]] Outcome eventually(const std::vector<std::string>& arguments) const {
     Outcome outcome;
     (void)support::eventually([&] {
@@ -52,7 +54,7 @@ class DaemonTest : public testing::Test {
     });
     return outcome;
   }
-  /// Waits until history has all that was done, because vxs waits for two seconds only.
+  /// Waits until the history has caught up. vxs itself waits for only two seconds.
   void await_history() const {
     EXPECT_TRUE(support::eventually([&] {
       const auto daemon = nlohmann::json::parse(vxs({"--json", "status"}).out).at("daemon");
@@ -63,16 +65,17 @@ class DaemonTest : public testing::Test {
   std::optional<support::VxenstoredProcess> daemon_;
 };
 
-TEST_F(DaemonTest, ShowsWhoWroteAndWhatFailed) {
-  support::WireClient one(daemon_->socket_path());
+TEST_F(DaemonTest, ShowsWritesAndConflicts) {
+  support::WireClient first_client(daemon_->socket_path());
   support::WireClient two(daemon_->socket_path());
-  ASSERT_FALSE(one.call(support::kWrite, std::string("/tool/example\0a\x1b[31m", 20)).is_error());
-  const auto started = one.call(support::kTransactionStart, std::string(1, '\0'));
+  ASSERT_FALSE(
+      first_client.call(support::kWrite, std::string("/tool/example\0a\x1b[31m", 20)).is_error());
+  const auto started = first_client.call(support::kTransactionStart, std::string(1, '\0'));
   const auto tx = static_cast<std::uint32_t>(std::stoul(started.payload));
-  ASSERT_FALSE(one.call(support::kRead, zstrings({"/tool/example"}), tx).is_error());
-  ASSERT_FALSE(one.call(support::kWrite, std::string("/tool/out\0x", 11), tx).is_error());
+  ASSERT_FALSE(first_client.call(support::kRead, zstrings({"/tool/example"}), tx).is_error());
+  ASSERT_FALSE(first_client.call(support::kWrite, std::string("/tool/out\0x", 11), tx).is_error());
   ASSERT_FALSE(two.call(support::kWrite, std::string("/tool/example\0b", 15)).is_error());
-  ASSERT_EQ(one.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "EAGAIN");
+  ASSERT_EQ(first_client.call(support::kTransactionEnd, zstrings({"T"}), tx).error(), "EAGAIN");
 
   await_history();
   const Outcome conflicts = vxs({"conflicts"});
@@ -92,25 +95,27 @@ TEST_F(DaemonTest, ShowsWhoWroteAndWhatFailed) {
   EXPECT_EQ(fsck.exit_code, 0) << fsck.out << fsck.err;
 }
 
-// Between two publications are ten seconds, unless somebody looks.
-TEST_F(DaemonTest, LogShowsWhatWasDoneJustBefore) {
+// Commits are normally published every ten seconds, but vxs triggers an immediate publication.
+TEST_F(DaemonTest, LogIncludesMostRecentChanges) {
   support::WireClient dom0(daemon_->socket_path());
   for (int i = 0; i < 5; ++i) {
     const std::string value = std::to_string(i);
     ASSERT_FALSE(dom0.call(support::kWrite, zstrings({"/tool/example"}) + value).is_error());
-    // --state-dir says nothing of the socket: the history does.
+    // --state-dir does not locate the socket, so vxs must read its path from the history
+    // repository.
     const Outcome read =
         run_vxs({"--state-dir", daemon_->state_dir(), "at", "now", "read", "/tool/example"},
                 {{"XENSTORED_RUNDIR", daemon_->dir() + "/none"}, {"XENSTORED_PATH", ""}});
-    // A busy machine may need longer than vxs waits, and it says so then.
+    // On a loaded machine, vxs may time out waiting for the history. It then prints a warning.
     if (read.err.empty()) {
       EXPECT_EQ(read.out, value + '\n');
     }
   }
 }
 
-TEST_F(DaemonTest, ADaemonThatHangsOrDiedIsNamedAndTheHistoryIsShown) {
-  // In memory, because a stop waits five seconds for history, and one sync may take longer.
+TEST_F(DaemonTest, ShowsHistoryWithWarningIfDaemonHangsOrCrashes) {
+  // Use tmpfs, because shutdown waits five seconds for the history and one disk sync can take
+  // longer.
   daemon_.emplace(support::VxenstoredOptions{.parent_dir = "/dev/shm"});
   (void)eventually({"log"});
   ASSERT_EQ(::kill(daemon_->pid(), SIGSTOP), 0);
@@ -127,17 +132,18 @@ TEST_F(DaemonTest, ADaemonThatHangsOrDiedIsNamedAndTheHistoryIsShown) {
                                   daemon_->socket_path()));
   daemon_->restart();
   EXPECT_EQ(daemon_->terminate(), 0);
-  EXPECT_EQ(vxs({"log"}).err, "") << "a stop in order leaves nothing out";
+  EXPECT_EQ(vxs({"log"}).err, "") << "the history is complete after a clean shutdown";
 }
 
-TEST_F(DaemonTest, StatusAsksTheDaemon) {
+TEST_F(DaemonTest, StatusQueriesDaemon) {
   const Outcome status = vxs({"status", "--all"});
   EXPECT_EQ(status.exit_code, 0) << status.out << status.err;
   for (const char* key :
        {"journal:", "seq:", "durable-seq:", "connections:", "nodes:", "history-seq:"}) {
     EXPECT_THAT(status.out, HasSubstr(key));
   }
-  EXPECT_THAT(status.out, HasSubstr("! No supervisor is running")) << "none does";
+  EXPECT_THAT(status.out, HasSubstr("! No supervisor is running"))
+      << "the test starts no supervisor";
   EXPECT_THAT(vxs({"status"}).out,
               HasSubstr(fmt::format("pid {}, supervisor none, 0 restarts\n", daemon_->pid())));
   const auto daemon = nlohmann::json::parse(vxs({"--json", "status"}).out).at("daemon");
@@ -151,10 +157,10 @@ TEST_F(DaemonTest, StatusAsksTheDaemon) {
   EXPECT_EQ(daemon.at("history_over_quota_domains"), nlohmann::json::array());
   (void)eventually({"log"});
   daemon_->kill9();
-  EXPECT_EQ(vxs({"status"}).exit_code, 1) << "there is the history alone";
+  EXPECT_EQ(vxs({"status"}).exit_code, 1) << "only the history is available";
 }
 
-TEST_F(DaemonTest, PinsAMomentAndFindsItByItsName) {
+TEST_F(DaemonTest, PinsRevisionAndResolvesItByName) {
   support::WireClient dom0(daemon_->socket_path());
   ASSERT_FALSE(dom0.call(support::kWrite, std::string("/tool/x\0before", 14)).is_error());
   ASSERT_EQ(eventually({"log", "/tool/x"}).exit_code, 0);
@@ -167,7 +173,8 @@ TEST_F(DaemonTest, PinsAMomentAndFindsItByItsName) {
   EXPECT_EQ(nlohmann::json::parse(pins.out)["name"], "before-upgrade") << pins.out << pins.err;
   EXPECT_THAT(vxs({"pin"}).out, HasSubstr("before-upgrade"));
 
-  EXPECT_THAT(vxs({"pin", "add", "before-upgrade"}).err, HasSubstr("pin 'before-upgrade' already exists"));
+  EXPECT_THAT(vxs({"pin", "add", "before-upgrade"}).err,
+              HasSubstr("pin 'before-upgrade' already exists"));
   EXPECT_EQ(vxs({"pin", "add", "1234"}).exit_code, 2);
   EXPECT_EQ(vxs({"pin", "add", "a/b"}).exit_code, 3);
   EXPECT_EQ(vxs({"pin", "rm", "before-upgrade"}).exit_code, 0);
@@ -176,7 +183,7 @@ TEST_F(DaemonTest, PinsAMomentAndFindsItByItsName) {
   EXPECT_THAT(vxs({"pin", "add", "late"}).err, HasSubstr("start vxenstored first"));
 }
 
-TEST_F(DaemonTest, RemovesValuesFromTheWholeHistory) {
+TEST_F(DaemonTest, RedactRemovesValuesFromEntireHistory) {
   support::WireClient dom0(daemon_->socket_path());
   const auto write = [&dom0](const std::string& path, const std::string& value) {
     EXPECT_FALSE(dom0.call(support::kWrite, path + std::string(1, '\0') + value).is_error());
@@ -191,7 +198,7 @@ TEST_F(DaemonTest, RemovesValuesFromTheWholeHistory) {
                            .c_str()) == 0;
   };
   ASSERT_TRUE(support::eventually([&] { return objects_with_it(); }));
-  EXPECT_EQ(vxs({"redact", "/tool/pw"}).exit_code, 2) << "it has to say --history";
+  EXPECT_EQ(vxs({"redact", "/tool/pw"}).exit_code, 2) << "--history is required";
   const Outcome redacted = vxs({"redact", "--history", "/tool/pw"});
   EXPECT_EQ(redacted.exit_code, 0) << redacted.err;
   EXPECT_THAT(redacted.out, HasSubstr("delete the other branches"));
@@ -210,8 +217,9 @@ TEST_F(DaemonTest, RemovesValuesFromTheWholeHistory) {
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
-// It read the configured directory, and found nothing wrong with another journal or with none.
-TEST_F(DaemonTest, Bug_FsckReadsTheJournalThatBelongsToTheState) {
+// Regression test: fsck read the configured journal directory, so it reported no problems after
+// checking an unrelated or missing journal.
+TEST_F(DaemonTest, Bug_FsckChecksJournalOfGivenStateDirectory) {
   support::WireClient dom0(daemon_->socket_path());
   for (const char* value : {"first", "needle", "last"}) {
     ASSERT_FALSE(dom0.call(support::kWrite, zstrings({"/tool/example"}) + value).is_error());
@@ -234,9 +242,9 @@ TEST_F(DaemonTest, Bug_FsckReadsTheJournalThatBelongsToTheState) {
   EXPECT_EQ(vxs({"fsck", "--journal-dir", journal}).exit_code, 1);
 }
 
-TEST_F(DaemonTest, QuotaSaysWhatDomainsUse) {
+TEST_F(DaemonTest, QuotaReportsUsagePerDomain) {
   support::WireClient dom0(daemon_->socket_path());
-  for (int i = 0; i < 40; ++i) {  // more than one answer of the daemon
+  for (int i = 0; i < 40; ++i) {  // Enough domains to need more than one reply.
     const std::string path = "/local/domain/" + std::to_string(i + 1);
     ASSERT_FALSE(dom0.call(support::kWrite, zstrings({path}) + "value").is_error());
     ASSERT_FALSE(
@@ -244,9 +252,9 @@ TEST_F(DaemonTest, QuotaSaysWhatDomainsUse) {
   }
   const Outcome all = vxs({"quota", "--json"});
   EXPECT_EQ(all.exit_code, 0) << all.err;
-  EXPECT_EQ(SampleTest::lines(all.out).size(), 41u) << all.out;  // with dom0
-  const Outcome one = vxs({"quota", "7", "--json"});
-  const auto json = nlohmann::json::parse(one.out);
+  EXPECT_EQ(SampleTest::lines(all.out).size(), 41u) << all.out;  // Includes dom0.
+  const Outcome single_domain = vxs({"quota", "7", "--json"});
+  const auto json = nlohmann::json::parse(single_domain.out);
   EXPECT_EQ(json["domid"], 7);
   EXPECT_EQ(json["resources"][0]["name"], "nodes");
   EXPECT_EQ(json["resources"][0]["used"], 1);

@@ -1,4 +1,4 @@
-// The sample history in a state directory, and vxs run on it.
+// Test fixture that writes the sample history to a state directory and runs vxs on it.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -15,8 +15,8 @@
 
 namespace vxs::test {
 
-/// Copies a directory of the daemon with this pid, which is a child of ours. The daemon stands
-/// still meanwhile, because its threads make and rename files there.
+/// Copies directory `from` of a running daemon, which must be a child of this process. The daemon
+/// is suspended with SIGSTOP during the copy, because its threads create and rename files there.
 void copy_from_daemon(pid_t daemon, const std::string& from, const std::string& to);
 
 class SampleTest : public testing::Test {
@@ -26,7 +26,7 @@ class SampleTest : public testing::Test {
     history_ = write_sample_history(repository_);
   }
 
-  /// vxs --state-dir … with these arguments and no daemon in reach.
+  /// Runs vxs with `arguments` on the sample state directory. No daemon is reachable.
   [[nodiscard]] Outcome vxs(std::vector<std::string> arguments) const {
     arguments.insert(arguments.begin(), {"--state-dir", dir_.path()});
     return run_vxs(arguments, environment());
@@ -34,10 +34,10 @@ class SampleTest : public testing::Test {
   [[nodiscard]] std::map<std::string, std::string> environment() const {
     return {{"XENSTORED_RUNDIR", dir_.path() + "/run"}, {"XENSTORED_PATH", ""}};
   }
-  /// The lines of --json output.
+  /// Parses --json output, which has one object per line.
   [[nodiscard]] static std::vector<nlohmann::json> objects(const std::string& text);
   [[nodiscard]] static std::vector<std::string> lines(const std::string& text);
-  /// The Seqs at the beginning of the lines of `vxs log`.
+  /// Returns the first column of `vxs log` output: the sequence numbers.
   [[nodiscard]] static std::vector<std::string> seqs(const std::string& text);
 
   support::TempDir dir_;

@@ -1,4 +1,5 @@
-// vxs on a history with folded commits: each Seq is found as if it were alone.
+// Tests of vxs on squashed and aggregate commits. Each record must be addressable by its sequence
+// number, as if it had its own commit.
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
@@ -13,8 +14,11 @@ namespace {
 using nlohmann::json;
 using testing::HasSubstr;
 
-// Seq 1 /a and /b; 2 to 5 folded: dom3 writes /a, dom4 /b, dom3 /a, dom3 makes /c/d; 6 single; 7 a
-// failed transaction that Seq 3 stood in the way of.
+// The history contains:
+// - #1: create /a and /b.
+// - #2 to #5, squashed: dom3 writes /a, dom4 writes /b, dom3 writes /a, dom3 creates /c/d.
+// - #6: a commit with a single record.
+// - #7: a failed transaction that conflicts with #3.
 class VxsFoldedTest : public HistoryFixture {
  protected:
   VxsFoldedTest() {
@@ -45,7 +49,8 @@ class VxsFoldedTest : public HistoryFixture {
     arguments.insert(arguments.begin(), {"--repository", repository});
     return test::run_vxs(arguments);
   }
-  /// What `vxs blame` says of a node when two more records are in the same fold.
+  /// Appends two more records to the current squashed commit and returns the `vxs blame` result for
+  /// `path`.
   json blamed(const std::string& path) {
     scenario.write("/c", "3", 5);
     scenario.write("/c", "4", 5);
@@ -67,7 +72,7 @@ class VxsFoldedTest : public HistoryFixture {
   }
 };
 
-TEST_F(VxsFoldedTest, LogGivesOneObjectForEachSeq) {
+TEST_F(VxsFoldedTest, LogPrintsOneObjectPerRecord) {
   const auto all = objects(vxs({"--json", "log"}).out);
   EXPECT_EQ(seqs(all), (std::vector<Seq>{6, 5, 4, 3, 2, 1}));
   EXPECT_EQ(all[3]["domid"], 4);
@@ -85,7 +90,7 @@ TEST_F(VxsFoldedTest, LogGivesOneObjectForEachSeq) {
   EXPECT_THAT(vxs({"log", "-p", "/b"}).out, HasSubstr("dom4: write /b 0→1\n    write /b 0→1\n"));
 }
 
-TEST_F(VxsFoldedTest, ShowFindsASeqWithinTheFold) {
+TEST_F(VxsFoldedTest, ShowFindsRecordInSquashedCommit) {
   for (const std::string seq : {"2", "3", "4", "5"}) {
     const test::Outcome run = vxs({"--json", "show", seq});
     ASSERT_EQ(run.exit_code, 0) << run.err;
@@ -97,7 +102,7 @@ TEST_F(VxsFoldedTest, ShowFindsASeqWithinTheFold) {
   EXPECT_EQ(run.out.find("/a"), std::string::npos) << run.out;
 }
 
-TEST_F(VxsFoldedTest, AtGivesTheTreeAfterTheFoldAndSaysSo) {
+TEST_F(VxsFoldedTest, AtUsesTreeOfSquashedCommitAndWarns) {
   const test::Outcome run = vxs({"at", "3", "read", "/a"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "2\n");
@@ -106,7 +111,7 @@ TEST_F(VxsFoldedTest, AtGivesTheTreeAfterTheFoldAndSaysSo) {
   EXPECT_EQ(vxs({"at", "1", "read", "/a"}).out, "0\n");
 }
 
-TEST_F(VxsFoldedTest, BlameAndConflictsNameTheSeqWithinTheFold) {
+TEST_F(VxsFoldedTest, BlameAndConflictsIdentifyRecordInSquashedCommit) {
   const auto blamed = objects(vxs({"--json", "blame", "/b"}).out);
   ASSERT_EQ(blamed.size(), 1U);
   EXPECT_EQ(blamed[0]["seq"], 3);
@@ -117,9 +122,10 @@ TEST_F(VxsFoldedTest, BlameAndConflictsNameTheSeqWithinTheFold) {
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
-// Of many changes only the first are listed. The newest record of the fold was blamed for the rest,
-// whoever made that.
-TEST_F(VxsFoldedTest, Bug_WhoListedEverythingIsNotBlamedForWhatIsNotListed) {
+// Regression test: a commit message lists only the first changes of a large transaction. The
+// unlisted changes were attributed to the newest record of the squashed commit, regardless of its
+// author.
+TEST_F(VxsFoldedTest, Bug_BlameAttributesUnlistedChangeToTruncatedRecord) {
   writer->note_lag(600'000);
   scenario.write("/b", "2", 4);
   scenario.commit(more_than_are_listed(), store::CommitKind::kTransaction, 3);
@@ -128,23 +134,24 @@ TEST_F(VxsFoldedTest, Bug_WhoListedEverythingIsNotBlamedForWhatIsNotListed) {
   EXPECT_EQ(found["domid"], 3);
 }
 
-TEST_F(VxsFoldedTest, Bug_DiffSaysThatAMomentIsWithinAFoldToo) {
+TEST_F(VxsFoldedTest, Bug_DiffWarnsAboutRevisionInSquashedCommit) {
   const test::Outcome run = vxs({"diff", "3", "6"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(run.err, HasSubstr("#2 to #5 are squashed into one commit"));
   EXPECT_EQ(vxs({"diff", "1", "5"}).err, "");
 }
 
-// Seq 7, the newest, is a failed transaction: no commit of main has it.
-TEST_F(VxsFoldedTest, Bug_ASeqWithoutACommitAfterTheLastOneIsReachedToo) {
+// The newest record, #7, is a failed transaction, so it has no commit on main.
+TEST_F(VxsFoldedTest, Bug_ResolvesTrailingSeqWithoutCommit) {
   const test::Outcome run = vxs({"at", "7", "read", "/a"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_EQ(run.out, "3\n");
   EXPECT_THAT(vxs({"at", "8", "read", "/a"}).err, HasSubstr("the history ends at #7"));
 }
 
-// A guest could have its value blamed on who wrote the node before it in the same fold.
-TEST_F(VxsFoldedTest, Bug_WhatWasOverwrittenUnlistedIsNotBlamedOnWhoWroteBefore) {
+// Regression test: a guest could get its value attributed to the previous writer of the node in the
+// same squashed commit.
+TEST_F(VxsFoldedTest, Bug_BlameDoesNotAttributeUnlistedOverwriteToEarlierWriter) {
   writer->note_lag(600'000);
   scenario.write("/b", "honest", 4);
   std::vector<OwnedChange> many = more_than_are_listed();
@@ -155,9 +162,10 @@ TEST_F(VxsFoldedTest, Bug_WhatWasOverwrittenUnlistedIsNotBlamedOnWhoWroteBefore)
   EXPECT_EQ(found["domid"], 3);
 }
 
-// A transaction lists each of its changes to a node, and a guest that listed too many was blamed
-// for a value that only the first of them did not give.
-TEST_F(VxsFoldedTest, Bug_TheLastOfATransactionsWritesIsWhatItLeft) {
+// Regression test: a transaction lists each of its writes to a node, but blame compared only the
+// first with the final value. It then attributed the value to another guest whose list of changes
+// was truncated.
+TEST_F(VxsFoldedTest, Bug_BlameUsesLastWriteOfTransaction) {
   writer->note_lag(600'000);
   scenario.commit({{store::ChangeKind::kWrite, "/b", "first", {}, false},
                    {store::ChangeKind::kWrite, "/b", "last", {}, false}},
@@ -168,7 +176,7 @@ TEST_F(VxsFoldedTest, Bug_TheLastOfATransactionsWritesIsWhatItLeft) {
   EXPECT_EQ(found["domid"], 3);
 }
 
-TEST_F(VxsFoldedTest, Bug_WhoWroteARedactedValueIsBlamedForIt) {
+TEST_F(VxsFoldedTest, Bug_BlameFindsWriterOfRedactedValue) {
   writer->redact({"/b"});
   writer->note_lag(600'000);
   scenario.write("/b", "secret", 3);
@@ -177,7 +185,7 @@ TEST_F(VxsFoldedTest, Bug_WhoWroteARedactedValueIsBlamedForIt) {
   EXPECT_EQ(found["value"], "<redacted>");
   EXPECT_EQ(found["domid"], 3);
 
-  // Nothing is hidden of a value that is empty.
+  // An empty value is not redacted.
   scenario.write("/b", "secret", 3);
   std::vector<OwnedChange> many = more_than_are_listed();
   for (OwnedChange& change : many) change.path[1] = 'm';
@@ -186,9 +194,9 @@ TEST_F(VxsFoldedTest, Bug_WhoWroteARedactedValueIsBlamedForIt) {
   EXPECT_EQ(blamed("/b")["domid"], 4);
 }
 
-// Bug: a transaction that failed since it was taken up by another process read as if dom0 had
-// caused it with Seq 0.
-TEST_F(VxsFoldedTest, Bug_WhoIsNotKnownToHaveStoodInTheWayIsNotDom0) {
+// Regression test: a transaction that failed because a new daemon process had resumed it was
+// reported as conflicting with #0 by dom0.
+TEST_F(VxsFoldedTest, Bug_UnknownConflictCauseIsNotReportedAsDom0) {
   auto& resumed = scenario.conflict({}, 9, 1, "/b", 0);
   resumed.conflict.blocking_domid = kDomIdInvalid;
   auto& old = scenario.conflict({}, 9, 1, "/b", 2);
@@ -203,7 +211,7 @@ TEST_F(VxsFoldedTest, Bug_WhoIsNotKnownToHaveStoodInTheWayIsNotDom0) {
   EXPECT_THAT(text, HasSubstr("#2 by an unknown domain: dom3: write /a"));
   EXPECT_THAT(vxs({"show", "8"}).out, HasSubstr("conflicts with an unknown change"));
   EXPECT_EQ(vxs({"conflicts", "--domain", "0"}).out, vxs({"conflicts", "--domain", "6"}).out)
-      << "the one that dom0 is known to have caused";
+      << "dom0 is the known cause of only the conflict of dom6";
   const auto all = objects(vxs({"--json", "conflicts", "--domain", "9"}).out);
   ASSERT_EQ(all.size(), 2U);
   const json expected{{"seq", nullptr}, {"domid", nullptr}, {"request", "READ"}, {"path", "/b"}};
@@ -211,8 +219,8 @@ TEST_F(VxsFoldedTest, Bug_WhoIsNotKnownToHaveStoodInTheWayIsNotDom0) {
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
-// dom7 is beyond its share from Seq 8 on: 9 writes /g, 10 makes /h; dom0 writes /a with Seq 11;
-// then comes the summary.
+// dom7 exceeds its history quota with #8. It then writes /g (#9) and creates /h (#10). dom0 writes
+// /a (#11), and the aggregate commit follows.
 class VxsSummaryTest : public VxsFoldedTest {
  protected:
   VxsSummaryTest() {
@@ -231,7 +239,7 @@ class VxsSummaryTest : public VxsFoldedTest {
   }
 };
 
-TEST_F(VxsSummaryTest, EachNodeOfASummaryIsALineOfItsOwn) {
+TEST_F(VxsSummaryTest, LogPrintsOneLinePerAggregatedNode) {
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "--since", "7"}).out)),
             (std::vector<Seq>{10, 9, 11, 8}));
   EXPECT_EQ(seqs(objects(vxs({"--json", "log", "/g"}).out)), (std::vector<Seq>{9, 8}));
@@ -240,7 +248,7 @@ TEST_F(VxsSummaryTest, EachNodeOfASummaryIsALineOfItsOwn) {
   EXPECT_THAT(vxs({"log", "/h"}).out, HasSubstr("dom7: create /h <omitted> 1 bytes "));
 }
 
-TEST_F(VxsSummaryTest, ShowAtBlameAndDiffFindWhatItTells) {
+TEST_F(VxsSummaryTest, ShowAtBlameAndDiffFindAggregatedChanges) {
   const std::string shown = vxs({"show", "9"}).out;
   EXPECT_THAT(shown, HasSubstr("last change to this node by dom7 from #9 to #10"));
   EXPECT_THAT(shown, HasSubstr("dom7: write /g <omitted> 6 bytes "));

@@ -1,3 +1,5 @@
+// Tests of `vxs log --follow`.
+
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
@@ -13,11 +15,11 @@ namespace {
 
 class FollowTest : public SampleTest {
  protected:
-  /// In memory, so that a disk that others fill is no part of the time that is measured.
+  /// Uses tmpfs so that disk load from other tests does not affect the measured latency.
   FollowTest() : SampleTest("/dev/shm") {}
 
   [[nodiscard]] std::string printed() const { return support::contents(dir_.path() + "/out"); }
-  /// Waits until `text` was printed; the time that took.
+  /// Waits until `text` appears in the output and returns the elapsed time.
   std::chrono::milliseconds wait_for(const std::string& text) const {
     const auto begin = std::chrono::steady_clock::now();
     const auto is_printed = [&] { return printed().find(text) != std::string::npos; };
@@ -46,12 +48,12 @@ class FollowTest : public SampleTest {
   }
 };
 
-TEST_F(FollowTest, PrintsNewCommitsWithinASecondOldestFirst) {
+TEST_F(FollowTest, PrintsNewCommitsPromptlyOldestFirst) {
   support::ChildProcess child = follow({});
   wait_for("dom0 rm /tool/example");
   EXPECT_LT(printed().find("dom0 create /tool/other x"), printed().find("dom0 rm /tool/example"));
   const auto first = add_commit(12, "dom0 create /n12 v", history_.remove);
-  // Bounded by a second in the product; a busy test machine gets some more.
+  // vxs should take at most one second. The margin allows for a loaded test machine.
   EXPECT_LT(wait_for("dom0 create /n12 v").count(), 3000);
   add_commit(13, "dom0 create /n13 v", first);
   wait_for("dom0 create /n13 v");
@@ -60,7 +62,7 @@ TEST_F(FollowTest, PrintsNewCommitsWithinASecondOldestFirst) {
   child.kill9();
 }
 
-TEST_F(FollowTest, FollowsOnePathFromASeqOnAsJson) {
+TEST_F(FollowTest, FollowsPathSinceSeqAsJson) {
   support::ChildProcess child = follow({"/n13", "--since", "11", "--json"});
   const auto first = add_commit(12, "dom0 create /n12 v", history_.remove);
   add_commit(13, "dom0 create /n13 v", first);
@@ -71,8 +73,8 @@ TEST_F(FollowTest, FollowsOnePathFromASeqOnAsJson) {
   child.kill9();
 }
 
-// Only the last ten were printed, as without --since.
-TEST_F(FollowTest, Bug_SinceASeqPrintsEverythingAfterIt) {
+// Regression test: only the last ten changes were printed, as if --since had not been given.
+TEST_F(FollowTest, Bug_SincePrintsAllLaterChanges) {
   store::ObjectId parent = history_.remove;
   for (int seq = 12; seq < 30; ++seq) {
     parent = add_commit(seq, "dom0 create /n" + std::to_string(seq) + " v", parent);

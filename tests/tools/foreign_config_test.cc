@@ -1,4 +1,5 @@
-// vxs on somebody's copy of a history, whose configuration has git run programs.
+// Tests of vxs on an untrusted copy of a history, whose Git configuration tries to execute
+// programs.
 #include <gmock/gmock.h>
 
 #include <algorithm>
@@ -19,7 +20,7 @@ using testing::HasSubstr;
 class ForeignConfigTest : public SampleTest {
  protected:
   ForeignConfigTest() {
-    EXPECT_EQ(stock_git("read-tree main"), 0) << "to get it: apt install git";
+    EXPECT_EQ(stock_git("read-tree main"), 0) << "git is required (apt install git)";
     fs::create_directories(dir_.path() + "/tree");
     fs::create_directories(dir_.path() + "/run");
     std::ofstream(repository_.path() + "/config", std::ios::app)
@@ -36,7 +37,7 @@ class ForeignConfigTest : public SampleTest {
         << program("remote") << " x\n";
   }
 
-  /// A program that leaves its name in the file `marks_`.
+  /// Creates a script that appends `name` to `execution_log_`, and returns the script's path.
   std::string program(const std::string& name) {
     const std::string path = dir_.path() + "/program-" + name;
     std::ofstream(path) << "#!/bin/sh\necho " << name << " >>" << marks_ << "\nexit 1\n";
@@ -51,7 +52,7 @@ class ForeignConfigTest : public SampleTest {
                         repository_.path() + "' " + arguments + " >/dev/null 2>&1")
                            .c_str());
   }
-  /// What ran since the last call.
+  /// Returns the names of the scripts that were executed since the last call.
   std::string marks() {
     std::string text = support::contents(marks_);
     fs::remove(marks_);
@@ -65,9 +66,9 @@ class ForeignConfigTest : public SampleTest {
   std::string marks_ = dir_.path() + "/marks";
 };
 
-TEST_F(ForeignConfigTest, NoSubcommandRunsWhatACopysConfigurationNames) {
+TEST_F(ForeignConfigTest, NoCommandExecutesConfiguredPrograms) {
   (void)stock_git("fsck");
-  ASSERT_THAT(marks(), HasSubstr("fsmonitor")) << "the copy is no danger to anybody";
+  ASSERT_THAT(marks(), HasSubstr("fsmonitor")) << "stock git must execute the script";
   const std::vector<std::vector<std::string>> commands{{"log", "-p"},
                                                        {"show", "5"},
                                                        {"at", "5", "ls", "/"},
@@ -87,8 +88,9 @@ TEST_F(ForeignConfigTest, NoSubcommandRunsWhatACopysConfigurationNames) {
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
-TEST_F(ForeignConfigTest, FsckFindsAMissingCommitOfSuchACopy) {
-  // One that a commit names, and main's own, which only a ref names.
+TEST_F(ForeignConfigTest, FsckReportsMissingCommitWithoutExecutingPrograms) {
+  // Remove a commit that another commit references, then the head of main, which only a ref
+  // references.
   for (const store::ObjectId& missing : {history_.create, history_.remove}) {
     remove_object(missing);
     const Outcome run = vxs({"fsck", "--json"});
@@ -102,7 +104,7 @@ TEST_F(ForeignConfigTest, FsckFindsAMissingCommitOfSuchACopy) {
   EXPECT_EQ(marks(), "");
 }
 
-TEST_F(ForeignConfigTest, AConfigurationThatIsNoneHidesNothing) {
+TEST_F(ForeignConfigTest, IgnoresMalformedConfiguration) {
   std::ofstream(repository_.path() + "/config") << "[core\n";
   EXPECT_EQ(vxs({"log"}).exit_code, 0);
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);

@@ -1,3 +1,5 @@
+// Tests of `vxs fsck` on intact and damaged copies of the sample history.
+
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
@@ -16,7 +18,7 @@ class FsckTest : public SampleTest {
     const std::string hex = id.hex();
     return repository_.path() + "/objects/" + hex.substr(0, 2) + "/" + hex.substr(2);
   }
-  /// A commit on top of main with these trailers.
+  /// Appends a commit with `trailers` to the sample history and points main at it.
   void commit_on_top(const store::ObjectId& tree, std::int64_t time, const std::string& trailers) {
     const auto commit = repository_.write_commit(tree, {history_.remove}, "dom0", time,
                                                  "dom0 write /x\n\n" + trailers);
@@ -29,7 +31,7 @@ class FsckTest : public SampleTest {
   }
 };
 
-TEST_F(FsckTest, AGoodRepositoryHasNoFindings) {
+TEST_F(FsckTest, AcceptsValidRepository) {
   const Outcome run = vxs({"fsck"});
   EXPECT_EQ(run.exit_code, 0) << run.out << run.err;
   EXPECT_THAT(run.out, HasSubstr("11 commits, 1 failed transaction,"));
@@ -39,7 +41,7 @@ TEST_F(FsckTest, AGoodRepositoryHasNoFindings) {
   EXPECT_EQ(summary["problem_count"], 0);
 }
 
-TEST_F(FsckTest, AMissingObjectIsAFindingThatSaysWhatToDo) {
+TEST_F(FsckTest, ReportsMissingObjectWithHint) {
   std::filesystem::remove(object_file(history_.nasty));
   const Outcome run = vxs({"fsck"});
   EXPECT_EQ(run.exit_code, 1);
@@ -47,8 +49,9 @@ TEST_F(FsckTest, AMissingObjectIsAFindingThatSaysWhatToDo) {
   EXPECT_THAT(run.out, HasSubstr("hint: fetch the object from a mirror"));
 }
 
-// Somebody copied a repository without its refs: git does not even call it one without that folder.
-TEST_F(FsckTest, ACopyWithoutRefsIsAFinding) {
+// Simulates a repository that was copied without its refs. Git does not even recognise a repository
+// that has no refs directory.
+TEST_F(FsckTest, ReportsCopyWithoutRefs) {
   std::filesystem::remove_all(repository_.path() + "/refs/heads");
   std::filesystem::remove(repository_.path() + "/packed-refs");
   const Outcome run = vxs({"fsck"});
@@ -56,7 +59,7 @@ TEST_F(FsckTest, ACopyWithoutRefsIsAFinding) {
   EXPECT_THAT(run.out, HasSubstr("refs/heads/main does not point to a commit"));
 }
 
-TEST_F(FsckTest, ADamagedObjectIsAFinding) {
+TEST_F(FsckTest, ReportsCorruptObject) {
   const std::string file = object_file(history_.nasty);
   std::filesystem::permissions(file, std::filesystem::perms::owner_all);
   std::filesystem::copy_file(object_file(history_.create), file,
@@ -64,7 +67,7 @@ TEST_F(FsckTest, ADamagedObjectIsAFinding) {
   EXPECT_EQ(vxs({"fsck"}).exit_code, 1);
 }
 
-TEST_F(FsckTest, SeqsAndTimesMustRise) {
+TEST_F(FsckTest, RequiresIncreasingSeqsAndTimes) {
   commit_on_top(good_tree(), kFirstTime + 1000, "Seq: 11\n");
   EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("(#11) is out of order with its parent"));
   commit_on_top(good_tree(), kFirstTime, "Seq: 12\n");
@@ -75,7 +78,7 @@ TEST_F(FsckTest, SeqsAndTimesMustRise) {
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
-TEST_F(FsckTest, ATreeAgainstTheLayoutIsAFinding) {
+TEST_F(FsckTest, ReportsTreeThatViolatesLayout) {
   const auto blob = repository_.write_object(GIT_OBJECT_BLOB, "no newline");
   const auto tree = repository_.write_object(
       GIT_OBJECT_TREE, std::string("100644 a\0", 9) + std::string(blob.raw()));
@@ -90,7 +93,7 @@ TEST_F(FsckTest, ATreeAgainstTheLayoutIsAFinding) {
   EXPECT_EQ(all[3]["problem_count"], 3);
 }
 
-TEST_F(FsckTest, AConflictRefWithAnotherNameIsAFinding) {
+TEST_F(FsckTest, ReportsMisnamedConflictRef) {
   repository_.set_ref("refs/conflicts/77", history_.failed);
   EXPECT_THAT(vxs({"fsck"}).out, HasSubstr("refs/conflicts/77 points to commit"));
 }

@@ -1,4 +1,5 @@
-// `vxs status` and `vxs metrics` on a real daemon that crashes or cannot serve a ring.
+// Tests of `vxs status` and `vxs metrics` against a real daemon that crashes or cannot serve a
+// ring.
 #include <gmock/gmock.h>
 
 #include <csignal>
@@ -29,7 +30,7 @@ using support::zstrings;
 using testing::ContainsRegex;
 using testing::HasSubstr;
 
-TEST(CrashRecordFile, CountsASeriesUntilThereIsAGap) {
+TEST(CrashRecordFile, CountsSeriesUntilGap) {
   const support::TempDir dir;
   const std::string path = dir.path() + "/crashes";
   std::ofstream(path) << "12 damaged";
@@ -54,7 +55,7 @@ void live_update(const std::string& socket) {
   }
 }
 
-TEST(CrashRecordFile, SurvivesAReExecOfTheSupervisor) {
+TEST(CrashRecordFile, SurvivesSupervisorReExec) {
   const support::TempDir dir;
   const std::string supervisor = dir.path() + "/vxenstored-supervise";
   const auto install = [&] {
@@ -65,7 +66,7 @@ TEST(CrashRecordFile, SurvivesAReExecOfTheSupervisor) {
   support::VxenstoredProcess host({.args = {"-w", "update=60"}, .wrapper = {supervisor, "--"}});
   const std::string pid = std::to_string(host.pid());
   const auto kill_daemon = [&] {
-    // A new connection is only answered once the supervisor is accepting.
+    // A reply on a new connection shows that the supervisor is accepting clients.
     (void)support::WireClient(host.socket_path()).call(support::kRead, zstrings({"/"}));
     const pid_t daemon =
         std::stoi(support::contents("/proc/" + pid + "/task/" + pid + "/children"));
@@ -99,7 +100,8 @@ class Health : public testing::Test {
   [[nodiscard]] Outcome vxs(const std::vector<std::string>& arguments) const {
     return run_vxs(arguments, {{"XENSTORED_RUNDIR", host_->dir()}, {"XENSTORED_PATH", ""}});
   }
-  /// The problem of this kind in `vxs status --json`, or null. Also checks the exit status.
+  /// Returns the problem of this kind from `vxs status --json`, or null. Also checks the exit
+  /// status.
   [[nodiscard]] nlohmann::json problem(const std::string& kind) const {
     const Outcome run = vxs({"status", "--json"});
     const auto status = nlohmann::json::parse(run.out);
@@ -145,7 +147,7 @@ class Health : public testing::Test {
     guest.notify();
     ASSERT_TRUE(guest.becomes(GuestPage::kError, 2));
   }
-  /// Fills the event queue of a new client beyond its limit, and returns that client.
+  /// Overflows the event queue of a new client and returns that client.
   [[nodiscard]] support::WireClient overflow_a_client() const {
     auto stopped = client();
     EXPECT_EQ(stopped.call(support::kWatch, zstrings({"/busy", std::string(4000, 't')})).error(),
@@ -183,20 +185,20 @@ TEST_F(Health, CrashesAreReportedWithCountSignalAndTime) {
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_crashes_total 5\n"));
 }
 
-TEST_F(Health, CrashesAreRecordedWithVolatileConnections) {
+TEST_F(Health, CrashesAreRecordedWithoutPreservedConnections) {
   start({"--preserve-connections", "off"});
   crash(SIGKILL);
   EXPECT_THAT(what("daemon-crashed"), HasSubstr("SIGKILL"));
 }
 
-TEST_F(Health, UpdatesAndRestartsAreNotCrashesAndKeepTheRecord) {
+TEST_F(Health, UpdatesAndRestartsDoNotChangeCrashRecord) {
   start({"-w", "update=60"});
   const auto update_and_restart = [&] {
     const pid_t before = host_->daemon();
     live_update(host_->socket_path());
     ASSERT_NE(host_->daemon(), before);
     ASSERT_EQ(host_->terminate(), 0);
-    host_->restart();  // also a new supervisor
+    host_->restart();  // Also starts a new supervisor.
   };
   update_and_restart();
   expect_healthy();
@@ -207,7 +209,7 @@ TEST_F(Health, UpdatesAndRestartsAreNotCrashesAndKeepTheRecord) {
   EXPECT_THAT(what("daemon-crashed"), HasSubstr("crashed 2 times"));
 }
 
-TEST_F(Health, ACrashLoopIsReportedWhileTheDaemonIsDown) {
+TEST_F(Health, CrashLoopIsReportedWhileDaemonIsDown) {
   start();
   // Without a journal directory, each start fails.
   ASSERT_EQ(::kill(host_->daemon(), SIGSTOP), 0);
@@ -222,7 +224,7 @@ TEST_F(Health, ACrashLoopIsReportedWhileTheDaemonIsDown) {
   EXPECT_THAT(run.out, ContainsRegex("crashed [0-9]+ times .*exit status 1.*do not stop it"));
 }
 
-TEST_F(Health, AFrozenHostRingIsReportedUntilItIsReset) {
+TEST_F(Health, DisabledHostRingIsReportedUntilReset) {
   start();
   FakeGuest kernel(machine_.machine(), 0);
   corrupt_ring(kernel);
@@ -238,13 +240,13 @@ TEST_F(Health, AFrozenHostRingIsReportedUntilItIsReset) {
   EXPECT_THAT(vxs({"metrics"}).out, HasSubstr("\nvxenstored_host_ring_up 1\n"));
 }
 
-TEST_F(Health, AHostRingThatCannotBeAttachedIsReported) {
+TEST_F(Health, HostRingAttachFailureIsReported) {
   start({"--event", "999"});
   EXPECT_THAT(what("host-ring-unserved"),
               ContainsRegex("dom0 .* since 2.*cannot bind event channel 999"));
 }
 
-TEST_F(Health, GuestRingsThatCannotBeAttachedAreReportedUntilTheyAreOrTheGuestIsGone) {
+TEST_F(Health, GuestRingAttachFailureIsReportedUntilAttachedOrDestroyed) {
   start();
   for (const std::uint32_t domid : {3U, 7U}) {
     (void)guest(domid);
@@ -263,14 +265,14 @@ TEST_F(Health, GuestRingsThatCannotBeAttachedAreReportedUntilTheyAreOrTheGuestIs
   expect_healthy();
 }
 
-TEST_F(Health, ReportsADom0ClientThatReachedItsQueueLimit) {
+TEST_F(Health, ReportsDom0ClientAtQueueLimit) {
   start();
   auto stopped = overflow_a_client();
   EXPECT_THAT(problem("events-missed").dump(), HasSubstr("pid " + std::to_string(::getpid())));
   EXPECT_THAT(stopped.drain(), testing::Contains(testing::Field(&support::Event::path, "/busy")));
 }
 
-TEST_F(Health, MissedEventsAreStillReportedAfterAnUpdateARestartOrACrash) {
+TEST_F(Health, MissedEventsSurviveUpdateRestartAndCrash) {
   start({"-w", "update=60"});
   std::string reported;
   const auto miss_more_events = [&] {
@@ -299,7 +301,7 @@ TEST_F(Health, MissedEventsAreStillReportedAfterAnUpdateARestartOrACrash) {
 // The sanitizers need more address space than the limit allows.
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
 TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
-  constexpr std::uint32_t kGuests = 223;  // 256 slots, less 32 reserved and dom0's ring
+  constexpr std::uint32_t kGuests = 223;  // 256 slots, minus 32 reserved and one for dom0.
   support::FakeMachine machine;
   support::VxenstoredProcess host(
       {.parent_dir = "/dev/shm",
@@ -330,7 +332,7 @@ TEST(SlotHealth, ExhaustedRingAndClientSlotsAreReported) {
 }
 #endif
 
-TEST_F(Health, GuestsThatBreakOrIgnoreTheirOwnRingsAreNotAHostProblem) {
+TEST_F(Health, MisbehavingGuestsAreNotAHostProblem) {
   start({"-w", "watch-event=1", "--quota-soft", "memory=1000"});
   FakeGuest broken = guest(3);
   corrupt_ring(broken);
@@ -348,7 +350,7 @@ TEST_F(Health, GuestsThatBreakOrIgnoreTheirOwnRingsAreNotAHostProblem) {
   }));
   expect_healthy();
 
-  // Its ring is full, so the replies stay queued until the `outstanding` quota throttles it.
+  // The guest's ring is full, so replies stay queued until the `outstanding` quota throttles it.
   support::Frame request;
   request.type = support::kRead;
   request.payload = zstrings({"0"});

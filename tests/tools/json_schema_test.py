@@ -30,7 +30,7 @@ REPLICATE = BUILD / "replication/vxenstored-replicate"
 TIMEOUT = 60  # seconds
 XS_WATCH, XS_WRITE, XS_WATCH_EVENT = 4, 11, 15
 
-# Command lines by name. Any other name is the command itself.
+# Maps names to command-line arguments. A name that is not listed is used as the command.
 COMMANDS = {
     "vms": ["vms"],
     "pin add": ["pin", "add"],
@@ -158,8 +158,8 @@ class OutputTest(unittest.TestCase):
 
     def check_recorded_host(self):
         subprocess.run(
-            [BUILD / "tests/scene/scene_why_test", "--gtest_filter=Questions.WhoWritesMost"],
-            env=os.environ | {"SCENE_KEEP": str(self.dir), "VXS_SOURCE_DIR": str(ROOT)},
+            [BUILD / "tests/scene/scenario_test", "--gtest_filter=*.TopReportsBusiestWriter"],
+            env=os.environ | {"VXS_SCENARIO_OUTPUT": str(self.dir), "VXS_SOURCE_DIR": str(ROOT)},
             check=True,
         )
         repository = self.dir / "history.git"

@@ -1,6 +1,6 @@
 #include "tests/tools/layout_repo.hh"
 
-#define OPENSSL_SUPPRESS_DEPRECATED  // the other functions need all of OpenSSL, and its libraries
+#define OPENSSL_SUPPRESS_DEPRECATED  // The replacement API would link in all of OpenSSL.
 #include <openssl/sha.h>
 
 #include <algorithm>
@@ -40,7 +40,7 @@ std::string bucket_of(const std::string& name) {
   return "~" + (name.size() <= 2 ? "0" : name.substr(0, name.size() - 2)) + "xx";
 }
 
-/// "118.3" as a pair to sort by.
+/// Parses a creation order such as "118.3" into a sort key.
 std::pair<unsigned long, unsigned long> order_of(const std::string& created) {
   const std::size_t dot = created.find('.');
   return {std::stoul(created.substr(0, dot)), std::stoul(created.substr(dot + 1))};
@@ -87,7 +87,7 @@ store::ObjectId LayoutRepo::write_object(git_object_t type, const std::string& b
 }
 
 store::ObjectId LayoutRepo::write_entries(std::vector<Entry> entries) {
-  const auto key = [](const Entry& entry) {  // Git sorts a tree's name as if it ended in a slash
+  const auto key = [](const Entry& entry) {  // Git sorts a tree as if its name ended in "/".
     return entry.mode == "40000" ? entry.name + "/" : entry.name;
   };
   std::sort(entries.begin(), entries.end(),
@@ -102,7 +102,7 @@ store::ObjectId LayoutRepo::write_entries(std::vector<Entry> entries) {
 store::ObjectId LayoutRepo::write_directory(const Model& model, const std::string& path) {
   const ModelNode& self = model.at(path);
   const std::string prefix = path == "/" ? "/" : path + "/";
-  std::map<std::string, std::vector<Entry>> containers;  // by bucket, "" is the directory
+  std::map<std::string, std::vector<Entry>> containers;  // Keyed by bucket; "" is the directory.
   std::map<std::string,
            std::vector<std::pair<std::pair<unsigned long, unsigned long>, std::string>>>
       metas;

@@ -1,6 +1,6 @@
-// Writes a history repository by the letter of docs/git-layout.md with libgit2 and nothing of the
-// history writer: a second opinion on the format. If these tests fail after a change of the
-// writer's or the reader's code, the format has changed.
+// Writes a history repository with libgit2, strictly following docs/reference/git-format.md. It
+// shares no code with the history writer, so it is an independent check of the format. If the tests
+// that use it fail after a change to the writer or the reader, the format has changed.
 #pragma once
 
 #include <git2.h>
@@ -14,26 +14,30 @@
 
 namespace vxs::test {
 
-/// A tree in memory, Xenstore path → node.
+/// A Xenstore node in a Model.
 struct ModelNode {
   std::string value;
   std::string perms = "n0";
-  std::string created;     ///< "<seq>.<n>"
-  bool directory = false;  ///< has, or once had, children
+  std::string created;     ///< Creation order: "<seq>.<n>".
+  bool directory = false;  ///< The node has, or once had, children.
+  /// The node's children are split into buckets.
   bool fanned = false;
-  bool escaped_blob = false;  ///< written escaped, with mode 100755
+  bool escaped_blob = false;  ///< The value is stored escaped, with mode 100755.
 };
+/// An in-memory Xenstore tree, keyed by path.
 using Model = std::map<std::string, ModelNode>;
 
+/// Methods throw std::runtime_error if libgit2 reports an error.
 class LayoutRepo {
  public:
-  /// Makes a bare repository at `path`.
+  /// Creates a bare repository at `path`.
   explicit LayoutRepo(const std::string& path);
   ~LayoutRepo();
   LayoutRepo(const LayoutRepo&) = delete;
   LayoutRepo& operator=(const LayoutRepo&) = delete;
 
   store::ObjectId write_tree(const Model& model);
+  /// `time` is in seconds since 1970.
   store::ObjectId write_commit(const store::ObjectId& tree,
                                const std::vector<store::ObjectId>& parents,
                                const std::string& author, std::int64_t time,

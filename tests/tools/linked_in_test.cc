@@ -1,5 +1,5 @@
-// The libraries that are part of our programs (tools/cmake/VxsLinkedIn.cmake) work as whole ones
-// do.
+// Checks that the trimmed, statically linked libraries (tools/cmake/VxsLinkedIn.cmake) behave like
+// the complete ones.
 #include <fmt/format.h>
 #include <git2.h>
 #include <gtest/gtest.h>
@@ -11,19 +11,19 @@
 namespace vxs::store {
 namespace {
 
-// Each call into the parts that are left out would end the process.
-TEST(LinkedIn, Libgit2StartsAndEndsWithoutItsServers) {
+// The network transports are stubbed out, and any call into them would terminate the process.
+TEST(LinkedIn, Libgit2InitialisesWithoutNetworkTransports) {
   EXPECT_GT(git_libgit2_init(), 0) << git_error_last()->message;
   EXPECT_GE(git_libgit2_shutdown(), 0);
 }
 
-TEST(LinkedIn, FmtWritesNumbersOfEachKind) {
+TEST(LinkedIn, FmtFormatsAllNumberTypes) {
   EXPECT_EQ(fmt::format("{} {} {:.2f} {:#x} {:>4}", 0.1, 1e300, 2.345F, 255, "é"),
             "0.1 1e+300 2.35 0xff    é");
 }
 
-// `printf abc | sha1sum`, `printf 'blob 3\0abc' | sha1sum`
-TEST(LinkedIn, HashesAreThoseOfTheStandard) {
+// The expected values come from `printf abc | sha1sum` and `printf 'blob 3\0abc' | sha1sum`.
+TEST(LinkedIn, HashesMatchSha1sum) {
   ObjectHasher hasher;
   EXPECT_EQ(hasher.digest("abc").hex(), "a9993e364706816aba3e25717850c26c9cd0d89d");
   EXPECT_EQ(hasher.hash(ObjectType::kBlob, "abc").hex(),

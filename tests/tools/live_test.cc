@@ -1,4 +1,4 @@
-// The commands of vxs that talk to a running daemon: wait, watches, restore.
+// Tests of the vxs commands that need a running daemon: wait, watches, restore and report.
 #include <gmock/gmock.h>
 #include <unistd.h>
 
@@ -29,11 +29,11 @@ class LiveTest : public testing::Test {
   [[nodiscard]] std::future<Outcome> start(const std::vector<std::string>& arguments) const {
     return std::async(std::launch::async, [this, arguments] { return vxs(arguments); });
   }
-  /// Waits until somebody watches the path.
+  /// Waits until a client has a watch on `path`.
   void await_watch(const std::string& path) const {
     EXPECT_TRUE(support::eventually([&] { return vxs({"watches", path}).exit_code == 0; }));
   }
-  /// Waits until history has this value.
+  /// Waits until `path` has `value` in the history.
   void await_history(const std::string& path, const std::string& value) const {
     EXPECT_TRUE(support::eventually([&] {
       return vxs({"at", "now", "read", path}).out == value + "\n";
@@ -49,7 +49,7 @@ class LiveTest : public testing::Test {
   support::WireClient client_{daemon_.socket_path()};
 };
 
-TEST_F(LiveTest, WaitEndsWhenTheNodeHasTheValue) {
+TEST_F(LiveTest, WaitReturnsWhenNodeHasValue) {
   ASSERT_EQ(write(client_, "/local/domain/7/name", "web1"), "");
   const std::string state = "/local/domain/7/device/vif/0/state";
   ASSERT_EQ(write(client_, state, "1"), "");
@@ -62,7 +62,7 @@ TEST_F(LiveTest, WaitEndsWhenTheNodeHasTheValue) {
   EXPECT_EQ(outcome.out, state + " = 4\n");
 }
 
-TEST_F(LiveTest, WaitKnowsAVmThatIsStillToCome) {
+TEST_F(LiveTest, WaitAcceptsVmThatDoesNotExistYet) {
   auto waiting = start({"--json", "wait", "web2:data/ready"});
   await_watch("/local/domain");
   ASSERT_EQ(write(client_, "/local/domain/8/name", "web2"), "");
@@ -72,10 +72,11 @@ TEST_F(LiveTest, WaitKnowsAVmThatIsStillToCome) {
   EXPECT_EQ(SampleTest::objects(outcome.out).at(0)["path"], "/local/domain/8/data/ready");
 }
 
-TEST_F(LiveTest, WaitGivesUpAfterItsTime) {
+TEST_F(LiveTest, WaitTimesOut) {
   ASSERT_EQ(write(client_, "/tool/x", "1"), "");
   Outcome outcome;
-  // On a busy machine the second may be over before the daemon's first answer, and vxs says so.
+  // On a loaded machine, the timeout can expire before the daemon's first reply. Retry if vxs
+  // reports that.
   (void)support::eventually([&] {
     outcome = vxs({"wait", "/tool/x = 2", "--timeout", "1s"});
     EXPECT_EQ(outcome.exit_code, 1);
@@ -89,7 +90,7 @@ TEST_F(LiveTest, WaitGivesUpAfterItsTime) {
   EXPECT_EQ(vxs({"wait", "/tool/x", "--timeout", "soon"}).exit_code, 2);
 }
 
-TEST_F(LiveTest, WatchesSaysWhoWatchesAndWhatTheyGot) {
+TEST_F(LiveTest, WatchesListsClientsAndEventCounts) {
   EXPECT_EQ(vxs({"watches", "/tool/x"}).exit_code, 1);
   for (int i = 0; i < 200; ++i) {
     const std::string token = "token " + std::to_string(i) + std::string(40, 'x');
@@ -97,7 +98,7 @@ TEST_F(LiveTest, WatchesSaysWhoWatchesAndWhatTheyGot) {
   }
   ASSERT_EQ(write(client_, "/tool/x", "1"), "");
   const auto watches = SampleTest::objects(vxs({"--json", "watches", "/tool/x"}).out);
-  ASSERT_EQ(watches.size(), 200U) << "more than one reply holds";
+  ASSERT_EQ(watches.size(), 200U) << "the list spans several replies";
   EXPECT_EQ(watches[0]["path"], "/tool");
   EXPECT_EQ(watches[0]["triggers_on"], "change");
   EXPECT_EQ(watches[0]["pid"], getpid());
@@ -106,14 +107,14 @@ TEST_F(LiveTest, WatchesSaysWhoWatchesAndWhatTheyGot) {
             "removal");
 }
 
-TEST_F(LiveTest, RestoreRefusesWhatOthersHaveChangedSince) {
+TEST_F(LiveTest, RestoreRefusesNodesChangedByOtherClients) {
   ASSERT_EQ(write(client_, "/tool/a", "1"), "");
   ASSERT_EQ(write(client_, "/tool/b", "1"), "");
   await_history("/tool/b", "1");
   const std::string then = now();
   ASSERT_EQ(write(client_, "/tool/a", "2"), "");
   await_history("/tool/a", "2");
-  // Who made the first change is who is undone.
+  // restore undoes the changes of whichever client made the first change after the revision.
   Outcome outcome = vxs({"restore", "/tool/a", "--at", then, "--apply"});
   EXPECT_EQ(outcome.exit_code, 0) << outcome.out << outcome.err;
   EXPECT_EQ(read(client_, "/tool/a"), "1");
@@ -127,7 +128,8 @@ TEST_F(LiveTest, RestoreRefusesWhatOthersHaveChangedSince) {
   const std::string unrestored = read(client_, "/tool/b");
   EXPECT_THAT(vxs({"restore", "/tool/b", "--at", later, "--dry-run"}).err, HasSubstr("dry run"));
   EXPECT_EQ(read(client_, "/tool/b"), unrestored);
-  outcome = vxs({"restore", "/tool/b", "--at", later, "--apply"});  // by vxs
+  // The history now records vxs as a writer.
+  outcome = vxs({"restore", "/tool/b", "--at", later, "--apply"});
   EXPECT_EQ(read(client_, "/tool/b"), "1") << outcome.out << outcome.err;
   await_history("/tool/b", "1");
   ASSERT_EQ(write(client_, "/tool/b", "5"), "");
@@ -146,8 +148,9 @@ TEST_F(LiveTest, RestoreRefusesWhatOthersHaveChangedSince) {
   EXPECT_EQ(read(client_, path), "4");
 }
 
-// Bug: of a node that is gone nobody was asked for. Only the top of what one rm took is listed.
-TEST_F(LiveTest, Bug_RestoreLeavesGoneWhatOthersHaveRemoved) {
+// Regression test: restore did not check which client had removed a node. A commit lists only the
+// root of a removed subtree.
+TEST_F(LiveTest, Bug_RestoreRefusesNodesRemovedByOtherClients) {
   ASSERT_EQ(write(client_, "/tool/a/b", "1"), "");
   await_history("/tool/a/b", "1");
   const std::string then = now();
@@ -164,8 +167,9 @@ TEST_F(LiveTest, Bug_RestoreLeavesGoneWhatOthersHaveRemoved) {
   EXPECT_EQ(read(client_, "/tool/a/b"), "ENOENT");
 }
 
-// Bug: what somebody wrote a moment ago, before history had it, was overwritten.
-TEST_F(LiveTest, Bug_RestoreDoesNotOverwriteWhatHistoryDoesNotHaveYet) {
+// Regression test: restore overwrote another client's recent write that had not reached the history
+// yet.
+TEST_F(LiveTest, Bug_RestoreDoesNotOverwriteChangesNotYetInHistory) {
   ASSERT_EQ(write(client_, "/tool/a", "1"), "");
   await_history("/tool/a", "1");
   const std::string then = now();
@@ -179,7 +183,7 @@ TEST_F(LiveTest, Bug_RestoreDoesNotOverwriteWhatHistoryDoesNotHaveYet) {
   EXPECT_EQ(read(client_, "/tool/a"), "3");
 }
 
-TEST_F(LiveTest, RestoreTakesNoOtherHostsHistory) {
+TEST_F(LiveTest, RestoreRefusesForeignHistory) {
   ASSERT_EQ(write(client_, "/tool/a", "1"), "");
   await_history("/tool/a", "1");
   const support::TempDir dir;
@@ -193,7 +197,7 @@ TEST_F(LiveTest, RestoreTakesNoOtherHostsHistory) {
   EXPECT_EQ(read(client_, "/tool/a"), "ENOENT");
 }
 
-TEST_F(LiveTest, RestoreLeavesTheKeysOfDevicesAlone) {
+TEST_F(LiveTest, RestoreRefusesDeviceNodes) {
   const std::string state = "/local/domain/7/device/vif/0/state";
   ASSERT_EQ(write(client_, state, "1"), "");
   await_history(state, "1");

@@ -1,3 +1,5 @@
+// Tests of `vxs log` on the sample history.
+
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
@@ -12,7 +14,7 @@ using testing::Not;
 
 using LogTest = SampleTest;
 
-TEST_F(LogTest, PrintsOneLineForEachOrdinaryCommitNewestFirst) {
+TEST_F(LogTest, PrintsOneLinePerCommitNewestFirst) {
   const Outcome run = vxs({"log"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(seqs(run.out), ElementsAre("11", "9", "8", "-", "7", "6", "5", "4", "3", "1"));
@@ -20,13 +22,13 @@ TEST_F(LogTest, PrintsOneLineForEachOrdinaryCommitNewestFirst) {
                                    history_.remove.hex().substr(0, 10) + "  dom0 rm /tool/example");
 }
 
-TEST_F(LogTest, ShowsAMergedTransactionAsItsOwnCommit) {
+TEST_F(LogTest, ShowsTransactionCommitInsteadOfMerge) {
   const Outcome run = vxs({"log"});
   EXPECT_THAT(run.out, HasSubstr(history_.branch.hex().substr(0, 10)));
   EXPECT_THAT(run.out, Not(HasSubstr("merge dom5")));
 }
 
-TEST_F(LogTest, FollowsALeafThatBecomesADirectoryAndMovesIntoABucket) {
+TEST_F(LogTest, FollowsLeafIntoDirectoryAndBucket) {
   const Outcome run = vxs({"log", "/tool/example"});
   EXPECT_EQ(run.exit_code, 0) << run.err;
   EXPECT_THAT(seqs(run.out), ElementsAre("11", "7", "6", "3"));
@@ -34,16 +36,16 @@ TEST_F(LogTest, FollowsALeafThatBecomesADirectoryAndMovesIntoABucket) {
   EXPECT_THAT(seqs(vxs({"log", "/tool/xenstored"}).out), ElementsAre("1"));
 }
 
-TEST_F(LogTest, ShowsBothSidesOfAMergeAtAPath) {
+TEST_F(LogTest, ShowsBothSidesOfMergeForPath) {
   EXPECT_THAT(seqs(vxs({"log", "/local/domain/5/data"}).out), ElementsAre("9", "5", "4"));
   EXPECT_THAT(seqs(vxs({"log", "/tool/other"}).out), ElementsAre("8"));
 }
 
-TEST_F(LogTest, FindsALongNameByItsXenstorePath) {
+TEST_F(LogTest, FindsLongNameByXenstorePath) {
   EXPECT_THAT(seqs(vxs({"log", "/local/domain/5/" + kLongName}).out), ElementsAre("4"));
 }
 
-TEST_F(LogTest, PathOfAChangeOfPermissionsOnly) {
+TEST_F(LogTest, PatchShowsPermissionOnlyChange) {
   const Outcome run = vxs({"log", "-p", "-n", "2", "/tool/example/child"});
   EXPECT_THAT(run.out, HasSubstr("    p /tool/example/child: n0 → n0,r5#1\n"));
   EXPECT_THAT(run.out, HasSubstr("    - /tool/example/child = 1\n"));
@@ -60,7 +62,7 @@ TEST_F(LogTest, FiltersByDomainTimeSeqAndCount) {
               ElementsAre("11", "8"));
 }
 
-TEST_F(LogTest, NothingFoundIsExitCodeOne) {
+TEST_F(LogTest, NoMatchExitsWithCode1) {
   const Outcome run = vxs({"log", "/no/such/path"});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_EQ(run.out, "");
@@ -68,7 +70,7 @@ TEST_F(LogTest, NothingFoundIsExitCodeOne) {
   EXPECT_EQ(vxs({"log", "--domain", "99"}).exit_code, 1);
 }
 
-TEST_F(LogTest, JsonHasEveryKeyOfTheContract) {
+TEST_F(LogTest, JsonHasAllDocumentedFields) {
   const auto all = objects(vxs({"log", "--json"}).out);
   ASSERT_EQ(all.size(), 10u);
   for (const auto& object : all) {
@@ -96,7 +98,7 @@ TEST_F(LogTest, JsonHasEveryKeyOfTheContract) {
   EXPECT_EQ(all[0]["process"]["command"], "xenstore-write");
 }
 
-TEST_F(LogTest, JsonListsAllPathsEvenWhereTheCommitDoesNot) {
+TEST_F(LogTest, JsonListsPathsOmittedFromCommitMessage) {
   const auto all = objects(vxs({"log", "--json", "--since", "3", "-n", "9"}).out);
   const auto& domain = all.back();
   EXPECT_EQ(domain["seq"], 4);
@@ -105,7 +107,7 @@ TEST_F(LogTest, JsonListsAllPathsEvenWhereTheCommitDoesNot) {
                             "/local/domain/5/" + kLongName}));
 }
 
-TEST_F(LogTest, JsonWithPatchHoldsValuesWithoutLoss) {
+TEST_F(LogTest, JsonPatchPreservesBinaryValues) {
   const auto all =
       objects(vxs({"log", "--json", "-p", "/local/domain/5/data", "--since", "4"}).out);
   ASSERT_EQ(all.size(), 2u);
@@ -114,7 +116,7 @@ TEST_F(LogTest, JsonWithPatchHoldsValuesWithoutLoss) {
   EXPECT_EQ(all[1]["changes"][0]["old_value"], "");
 }
 
-TEST_F(LogTest, NoByteOfAGuestReachesTheOutputRaw) {
+TEST_F(LogTest, EscapesGuestControlledBytes) {
   for (const auto& arguments :
        std::vector<std::vector<std::string>>{{"log", "-p"},
                                              {"log", "-p", "--json"},
@@ -153,13 +155,14 @@ TEST_F(LogTest, OnelinePrintsSequenceNumberAndSubject) {
 
 TEST_F(LogTest, GrepSearchesSubjectsPathsAndValues) {
   EXPECT_THAT(seqs(vxs({"log", "--grep", "initial|^merged$"}).out), ElementsAre("9", "1"));
-  EXPECT_THAT(seqs(vxs({"log", "--grep", "/n{250}$"}).out), ElementsAre("4")) << "not listed";
+  EXPECT_THAT(seqs(vxs({"log", "--grep", "/n{250}$"}).out), ElementsAre("4"))
+      << "this path is omitted from the commit message";
   EXPECT_EQ(vxs({"log", "--grep", "HELLO"}).exit_code, 1);
   EXPECT_THAT(seqs(vxs({"log", "-i", "--grep", "HELLO"}).out), ElementsAre("3"));
   EXPECT_EQ(vxs({"log", "--grep", "("}).exit_code, 2);
 }
 
-TEST_F(LogTest, AnUnknownOperationIsAUsageError) {
+TEST_F(LogTest, UnknownOperationIsUsageError) {
   const Outcome run = vxs({"log", "--op", "delete"});
   EXPECT_EQ(run.exit_code, 2);
   EXPECT_THAT(run.err, HasSubstr("expected one of create, write, rm, perms"));

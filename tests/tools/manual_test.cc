@@ -1,4 +1,4 @@
-// The manual page and --help name the same options.
+// Checks that the man pages, --help and the shell completions list the same commands and options.
 #include <gmock/gmock.h>
 
 #include <algorithm>
@@ -24,7 +24,7 @@ const std::vector<std::string> kCommands{
     "watches", "report", "blame", "conflicts", "path", "status", "metrics", "quota",   "fsck",
     "export",  "import", "fleet", "retention", "pin",  "redact", "web"};
 
-/// "--follow", "-p", … in the option column of help.
+/// Extracts the option names, such as "--follow" and "-p", from the option column of `help`.
 std::set<std::string> options_of_help(const std::string& help) {
   std::set<std::string> options;
   const std::regex line("^  (?:    )?(-[^ ].*)$", std::regex::multiline);
@@ -32,7 +32,7 @@ std::set<std::string> options_of_help(const std::string& help) {
   for (auto each = std::sregex_iterator(help.begin(), help.end(), line);
        each != std::sregex_iterator(); ++each) {
     std::string text = (*each)[1].str();
-    if (text.compare(2, 2, ", ") == 0) text.erase(3, 1);  // "-n, --limit"
+    if (text.compare(2, 2, ", ") == 0) text.erase(3, 1);  // Drop the space in "-n, --limit".
     const std::string names = text.substr(0, text.find(' '));
     for (auto name = std::sregex_iterator(names.begin(), names.end(), option);
          name != std::sregex_iterator(); ++name) {
@@ -42,7 +42,7 @@ std::set<std::string> options_of_help(const std::string& help) {
   return options;
 }
 
-/// The options of the .It lines in one part of the page: "Fl p , Fl -patch".
+/// Extracts the option names from the .It lines of a man page section, such as "Fl p , Fl -patch".
 std::set<std::string> options_of_page(const std::string& part) {
   std::set<std::string> options;
   const std::regex item("^\\.It Fl (.*)$", std::regex::multiline);
@@ -60,7 +60,7 @@ std::string manual(const std::string& name) {
   return support::contents(support::required_env("VXS_SOURCE_DIR") + "/tools/man/" + name);
 }
 
-/// The text of ".Ss <command>" up to the next section.
+/// Returns the ".Ss <command>" subsection of `page`, or "" if there is none.
 std::string part_of(const std::string& page, const std::string& command) {
   const std::size_t begin = page.find("\n.Ss " + command + "\n");
   if (begin == std::string::npos) return "";
@@ -68,7 +68,7 @@ std::string part_of(const std::string& page, const std::string& command) {
   return page.substr(begin, end - begin);
 }
 
-TEST(ManualTest, CommonOptionsAreThoseOfHelp) {
+TEST(ManualTest, GlobalOptionsMatchHelp) {
   const std::string page = manual("vxs.1");
   const std::size_t begin = page.find(".Sh DESCRIPTION");
   const std::string common = page.substr(begin, page.find("\n.Sh COMMANDS") - begin);
@@ -76,7 +76,7 @@ TEST(ManualTest, CommonOptionsAreThoseOfHelp) {
   EXPECT_EQ(options_of_page(common).count("--state-dir"), 1u);
 }
 
-TEST(ManualTest, OptionsOfEachCommandAreThoseOfItsHelp) {
+TEST(ManualTest, CommandOptionsMatchHelp) {
   const std::string page = manual("vxs-history.1") + manual("vxs-admin.1");
   for (const std::string& command : kCommands) {
     const std::string part = part_of(page, command);
@@ -88,7 +88,7 @@ TEST(ManualTest, OptionsOfEachCommandAreThoseOfItsHelp) {
   }
 }
 
-TEST(ManualTest, NamesEveryCommandOfHelp) {
+TEST(ManualTest, CommandListMatchesHelp) {
   const std::string help = run_vxs({"--help"}).out;
   const std::string commands = help.substr(0, help.find("Global options:"));
   std::set<std::string> named;
@@ -120,7 +120,7 @@ std::string printed_by(const std::string& command) {
   return text;
 }
 
-/// What bash offers for the last of these words, asking the daemon at `socket`.
+/// Returns the Bash completions for word number `cursor` of `words`, using the daemon at `socket`.
 std::string completed(const std::string& words, int last, const std::string& socket = "") {
   const std::string source = support::required_env("VXS_SOURCE_DIR") + "/tools/completion/vxs";
   const std::string vxs = vxs_binary();
@@ -131,7 +131,7 @@ std::string completed(const std::string& words, int last, const std::string& soc
   return printed_by("bash -c '" + script + "'");
 }
 
-TEST(ManualTest, BashCompletesWhatHelpLists) {
+TEST(ManualTest, BashCompletesCommandsAndOptions) {
   for (const std::string& command : kCommands) {
     EXPECT_EQ(completed(command, 1), command + "\n");
   }
@@ -143,10 +143,10 @@ TEST(ManualTest, BashCompletesWhatHelpLists) {
   EXPECT_EQ(completed("--color ne", 2), "never\n");
 }
 
-TEST(ManualTest, FishAndZshCompleteWhatBashDoes) {
+TEST(ManualTest, FishAndZshCompleteLikeBash) {
   const support::TempDir dir;
   const std::string source = support::required_env("VXS_SOURCE_DIR") + "/tools/completion/";
-  // As the packages install them.
+  // Use the same directory layout as the packages.
   const std::pair<const char*, const char*> files[]{
       {"vxs", "/bash-completion/completions"},
       {"vxs.fish", "/fish/vendor_completions.d"},
@@ -168,8 +168,8 @@ TEST(ManualTest, FishAndZshCompleteWhatBashDoes) {
   EXPECT_EQ(printed_by(path + "zsh -f -c " + zsh), "-- --since\n");
 }
 
-// Bug: compgen -W expands what is in the words, so that the name of a VM was a command.
-TEST(ManualTest, Bug_BashCompletesANameWithoutRunningIt) {
+// Regression test: `compgen -W` expands its word list, so a VM name could execute a command.
+TEST(ManualTest, Bug_BashCompletionDoesNotExecuteVmNames) {
   const support::VxenstoredProcess daemon;
   support::WireClient client(daemon.socket_path());
   const std::string proof = daemon.dir() + "/proof";

@@ -1,4 +1,4 @@
-// What Prometheus is told, and what it makes of it.
+// Tests of `vxs metrics`, the Prometheus exporter.
 #include <arpa/inet.h>
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -37,7 +37,8 @@ std::set<std::string> names_in(const std::string& text) {
   return names;
 }
 
-/// Of a host where everything there is to say is said.
+/// Returns a health snapshot that makes vxs export every metric used by the alerts and the
+/// dashboard.
 tools::Survey full_survey() {
   tools::Survey survey;
   survey.daemon = tools::DaemonStatus{{"pid", std::to_string(::getpid())},
@@ -58,7 +59,7 @@ tools::Survey full_survey() {
   return survey;
 }
 
-TEST(MetricsText, HasAllThatAlertsAndDashboardAsk) {
+TEST(MetricsText, ExportsAllMetricsUsedByAlertsAndDashboard) {
   const std::string text = tools::metrics_text(full_survey());
   const auto said = names_in(text);
   const std::string directory = support::required_env("VXS_SOURCE_DIR") + "/tools/monitoring/";
@@ -85,7 +86,7 @@ std::uint16_t free_port() {
   return ntohs(address.sin_port);
 }
 
-/// The whole answer; "" if nobody listens.
+/// Sends an HTTP GET request and returns the complete response, or "" if the connection fails.
 std::string get(std::uint16_t port, const std::string& path) {
   const int client = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_in address{};
@@ -113,7 +114,7 @@ class MetricsTest : public testing::Test {
   support::VxenstoredProcess daemon_;
 };
 
-TEST_F(MetricsTest, AFileForNodeExporterSaysHowTheDaemonIs) {
+TEST_F(MetricsTest, WritesTextfileForNodeExporter) {
   support::WireClient client(daemon_.socket_path());
   ASSERT_FALSE(client.call(support::kWrite, zstrings({"/a"}) + "1").is_error());
   const std::string file = daemon_.dir() + "/vxenstored.prom";
@@ -127,7 +128,7 @@ TEST_F(MetricsTest, AFileForNodeExporterSaysHowTheDaemonIs) {
   EXPECT_THAT(text, testing::ContainsRegex("vxenstored_commits_total [1-9]"));
   struct stat info {};
   ASSERT_EQ(::stat(file.c_str(), &info), 0);
-  EXPECT_EQ(info.st_mode & 0777U, 0644U) << "node_exporter is another user";
+  EXPECT_EQ(info.st_mode & 0777U, 0644U) << "node_exporter runs as another user";
 
   daemon_.kill9();
   EXPECT_EQ(run_vxs({"metrics", "--output", file}, environment()).exit_code, 0);
@@ -137,7 +138,7 @@ TEST_F(MetricsTest, AFileForNodeExporterSaysHowTheDaemonIs) {
   EXPECT_THAT(lost.err, HasSubstr("/nowhere/x.prom"));
 }
 
-TEST_F(MetricsTest, AServerSaysTheSame) {
+TEST_F(MetricsTest, ServesMetricsOverHttp) {
   const std::uint16_t port = free_port();
   support::Command command;
   command.argv = {vxs_binary(), "metrics", "--listen", fmt::format("127.0.0.1:{}", port)};

@@ -1,3 +1,5 @@
+// Tests of revision parsing and time formatting.
+
 #include "store/history_reader/moment.hh"
 
 #include <gtest/gtest.h>
@@ -13,7 +15,7 @@ constexpr std::int64_t kNow = 1'700'000'000;  // 2023-11-14T22:13:20Z
 class MomentTest : public testing::Test {
  protected:
   void SetUp() override {
-    setenv("TZ", "UTC-1", 1);  // an hour east
+    setenv("TZ", "UTC-1", 1);  // POSIX syntax for one hour ahead of UTC.
     tzset();
   }
   void TearDown() override {
@@ -23,12 +25,12 @@ class MomentTest : public testing::Test {
   static std::int64_t time_of(std::string_view text) {
     const auto moment = parse_moment(text, kNow);
     if (!moment || moment->kind != Moment::Kind::kTime) return -1;
-    EXPECT_EQ(moment->to_us - moment->from_us, 999'999) << "a whole second";
+    EXPECT_EQ(moment->to_us - moment->from_us, 999'999) << "the range must cover a whole second";
     return moment->from_us / 1'000'000;
   }
 };
 
-TEST_F(MomentTest, DigitsAreASeq) {
+TEST_F(MomentTest, ParsesDigitsAsSeq) {
   const auto moment = parse_moment("1234", kNow);
   ASSERT_TRUE(moment);
   EXPECT_EQ(moment->kind, Moment::Kind::kSeq);
@@ -36,7 +38,7 @@ TEST_F(MomentTest, DigitsAreASeq) {
   EXPECT_EQ(parse_moment("18446744073709551615", kNow)->seq, ~Seq{0});
 }
 
-TEST_F(MomentTest, HexadecimalDigitsAreACommit) {
+TEST_F(MomentTest, ParsesHexDigitsAsCommit) {
   const auto moment = parse_moment("1a2b3c4", kNow);
   ASSERT_TRUE(moment);
   EXPECT_EQ(moment->kind, Moment::Kind::kCommit);
@@ -46,7 +48,7 @@ TEST_F(MomentTest, HexadecimalDigitsAreACommit) {
   EXPECT_FALSE(parse_moment(std::string(41, 'a'), kNow));
 }
 
-TEST_F(MomentTest, AgesCountBack) {
+TEST_F(MomentTest, ParsesRelativeTimes) {
   EXPECT_EQ(time_of("-5m"), kNow - 300);
   EXPECT_EQ(time_of("-2h30m"), kNow - 9'000);
   EXPECT_EQ(time_of("-1w"), kNow - 7 * 86'400);
@@ -55,7 +57,7 @@ TEST_F(MomentTest, AgesCountBack) {
   }
 }
 
-TEST_F(MomentTest, TimesAreLocalUnlessAZoneIsGiven) {
+TEST_F(MomentTest, TimesAreLocalUnlessZoneIsGiven) {
   EXPECT_EQ(time_of("2023-11-14T23:13:20"), kNow);
   EXPECT_EQ(time_of("2023-11-14 23:13:20"), kNow);
   EXPECT_EQ(time_of("2023-11-14T22:13:20Z"), kNow);
@@ -66,7 +68,7 @@ TEST_F(MomentTest, TimesAreLocalUnlessAZoneIsGiven) {
   EXPECT_EQ(time_of("@1700000000"), kNow);
 }
 
-TEST_F(MomentTest, NonsenseIsAUsageErrorThatListsTheForms) {
+TEST_F(MomentTest, InvalidInputIsUsageErrorListingValidForms) {
   for (const char* bad : {"",
                           "soon",
                           "#",
@@ -95,7 +97,7 @@ TEST_F(MomentTest, NonsenseIsAUsageErrorThatListsTheForms) {
   }
 }
 
-TEST_F(MomentTest, AFractionMeansAsMuchAsItsLastDigit) {
+TEST_F(MomentTest, FractionalDigitsDeterminePrecision) {
   const auto range = [](std::string_view text) {
     const auto moment = parse_moment(text, kNow);
     if (!moment) return std::pair(std::int64_t{-1}, std::int64_t{-1});
@@ -107,11 +109,11 @@ TEST_F(MomentTest, AFractionMeansAsMuchAsItsLastDigit) {
   EXPECT_EQ(range("@1700000000.25"), std::pair(250'000L, 259'999L));
 }
 
-TEST_F(MomentTest, TimesArePrintedLocalAndInUtc) {
+TEST_F(MomentTest, FormatsLocalAndUtcTimes) {
   constexpr std::int64_t kNowUs = kNow * 1'000'000;
   EXPECT_EQ(format_local_time(kNowUs + 909'123), "2023-11-14 23:13:20.909123");
   EXPECT_EQ(format_utc_time(kNowUs + 12), "2023-11-14T22:13:20.000012Z");
-  EXPECT_EQ(format_local_time(kNowUs), "2023-11-14 23:13:20") << "as earlier versions wrote it";
+  EXPECT_EQ(format_local_time(kNowUs), "2023-11-14 23:13:20") << "a zero fraction is omitted";
   EXPECT_EQ(format_utc_time(kNowUs), "2023-11-14T22:13:20Z");
 }
 
@@ -122,7 +124,7 @@ TEST_F(MomentTest, AcceptsGitNames) {
   EXPECT_EQ(parse_moment("#23", kNow).value().seq, 23U);
 }
 
-TEST_F(MomentTest, AcceptsAgesOfJournalctlGitAndKubectl) {
+TEST_F(MomentTest, AcceptsRelativeTimesOfJournalctlGitAndKubectl) {
   for (const char* age : {"90min", "-90m", "1h30m", "1.5h", "1h 30min", "90 minutes ago",
                           "1.hour.30.minutes.ago", "HEAD@{90 minutes ago}", "@{5400s}"}) {
     EXPECT_EQ(time_of(age), kNow - 5'400) << age;

@@ -1,4 +1,4 @@
-// vxs as an unprivileged user on a healthy host.
+// Tests of vxs run by an unprivileged user on a healthy host.
 #include <gmock/gmock.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -37,7 +37,7 @@ class Unprivileged : public testing::Test {
   static void set_mode(const std::string& path, mode_t mode) {
     ASSERT_EQ(::chmod(path.c_str(), mode), 0) << path;
   }
-  /// `out` holds both stdout and stderr.
+  /// Runs vxs as uid 65534. The result's `out` contains both stdout and stderr.
   [[nodiscard]] Outcome vxs(const Arguments& arguments) const {
     support::Command command;
     command.argv = {"/usr/bin/setpriv", "--reuid=65534", "--regid=65534", "--clear-groups",
@@ -106,14 +106,14 @@ TEST_F(Unprivileged, EachCommandReportsAnInaccessibleRunDirectory) {
   expect_all_commands_denied();
 }
 
-TEST_F(Unprivileged, AnUnreadableConfigurationIsAPermissionError) {
+TEST_F(Unprivileged, UnreadableConfigurationIsPermissionError) {
   const std::string config = scratch_.path() + "/config.toml";
   std::ofstream(config) << "\n";
   set_mode(config, 0600);
   expect_denied({"--config", config, "status"});
 }
 
-TEST_F(Unprivileged, AccessToTheSocketAloneGivesAnIncompleteStatus) {
+TEST_F(Unprivileged, SocketAccessAloneGivesIncompleteStatus) {
   set_mode(host_.socket_path(), 0666);
   expect_denied({"status"});
   EXPECT_THAT(vxs({"status"}).out, Not(HasSubstr("No problems found.")));
@@ -126,11 +126,11 @@ TEST_F(Unprivileged, AccessToTheSocketAloneGivesAnIncompleteStatus) {
 TEST_F(Unprivileged, FsckDoesNotMistakeInaccessibleFilesForDamageOrAbsence) {
   ASSERT_EQ(host_.terminate(), 0);
   set_mode(host_.journal_dir(), 0755);
-  expect_denied({"fsck"});  // the journal's files
+  expect_denied({"fsck"});  // The journal files are unreadable.
   for (const auto& file : std::filesystem::directory_iterator(host_.journal_dir())) {
     set_mode(file.path(), 0644);
   }
-  expect_denied({"fsck"});  // the history
+  expect_denied({"fsck"});  // The history is unreadable.
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
-// What a question costs, on a history of 20,000 changes here and of a million in its long form
-// (tests/long queries): a host that starts a VM now and then, while guests write.
+// Measures the CPU time of history queries. The history is that of a host that periodically starts
+// VMs while guests write. It has 20,000 changes by default and one million under `tests/long
+// queries`.
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 
@@ -13,6 +14,7 @@
 namespace vxs::history_test {
 namespace {
 
+// Returns the CPU time that all terminated child processes have used.
 double children_ms() {
   rusage usage{};
   getrusage(RUSAGE_CHILDREN, &usage);
@@ -43,7 +45,7 @@ class QuestionsTest : public ::testing::Test {
   std::string repository = scratch.path() + "/history.git";
 };
 
-TEST_F(QuestionsTest, AreAnsweredInATenthOfASecond) {
+TEST_F(QuestionsTest, QueriesStayWithinCpuThreshold) {
   BusyHistory wanted;
   if (const char* const changes = std::getenv("VXS_CHANGES")) wanted.changes = std::atoi(changes);
   const std::string middle = std::to_string(write_busy_history(repository, wanted) / 2);

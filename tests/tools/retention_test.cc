@@ -1,4 +1,4 @@
-// vxs retention on a history that has its size.
+// Tests of `vxs retention` on a history that has reached its size limit.
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
@@ -15,7 +15,7 @@ namespace {
 using nlohmann::json;
 using testing::HasSubstr;
 
-constexpr const char* kBegin = "2023-11-14T22:";  // of a scenario
+constexpr const char* kBegin = "2023-11-14T22:";  // The hour in which a Scenario starts.
 
 class VxsRetentionTest : public HistoryFixture {
  protected:
@@ -45,7 +45,7 @@ class VxsRetentionTest : public HistoryFixture {
   std::string config = scratch.path() + "/vxenstored.toml";
 };
 
-TEST_F(VxsRetentionTest, SaysSinceWhenEachPartIsThereAndHowLongItWillBe) {
+TEST_F(VxsRetentionTest, ReportsAgeAndProjectionPerResolution) {
   write(4000);
   const json all = told();
   EXPECT_EQ(all["max_size_bytes"], 64U << 20U);
@@ -60,7 +60,7 @@ TEST_F(VxsRetentionTest, SaysSinceWhenEachPartIsThereAndHowLongItWillBe) {
     EXPECT_GT(all[part]["growth_bytes_per_day"], 0);
     EXPECT_GT(all[part]["projected_days"], 1);
   }
-  // The oldest epoch begins after the end of one that went.
+  // The oldest remaining epoch starts right after the end of an expired one.
   std::string epoch = git_ok(
       repository, "for-each-ref refs/epochs --sort=committerdate --count=1 --format='%(refname)'");
   if (epoch.ends_with('\n')) epoch.pop_back();
@@ -95,7 +95,7 @@ TEST_F(VxsRetentionTest, CommandsRefuseLayoutVersion1) {
   }
 }
 
-TEST_F(VxsRetentionTest, ACopyDoesNotKnow) {
+TEST_F(VxsRetentionTest, FailsOnClone) {
   write(20);
   const std::string copy = scratch.path() + "/copy.git";
   git_ok(repository, "clone -q --mirror . " + copy);

@@ -33,7 +33,7 @@ Outcome run_vxs(const std::vector<std::string>& arguments,
   command.env.emplace("TZ", "UTC");
   support::ChildProcess child(command);
   const auto status = child.wait(std::chrono::seconds(60));
-  if (!status) throw std::runtime_error("vxs does not end");
+  if (!status) throw std::runtime_error("vxs did not exit within 60 s");
   Outcome run;
   run.exit_code = WIFEXITED(*status) ? WEXITSTATUS(*status) : 128 + WTERMSIG(*status);
   run.out = support::contents(dir.path() + "/out");
@@ -54,7 +54,7 @@ Outcome run_vxs_on_terminal(const std::vector<std::string>& arguments,
     unsetenv("NO_COLOR");
     unsetenv("VXS_PAGER");
     unsetenv("LESS");
-    setenv("PAGER", "cat", 1);  // an interactive pager would wait for input
+    setenv("PAGER", "cat", 1);  // An interactive pager would wait for input.
     setenv("TZ", "UTC", 1);
     for (const auto& [name, value] : environment) setenv(name.c_str(), value.c_str(), 1);
     execv(binary.c_str(), argv.data());

@@ -1,4 +1,4 @@
-// Runs the real vxs of this build.
+// Helpers that run the vxs binary of the current build.
 #pragma once
 
 #include <map>
@@ -8,16 +8,19 @@
 namespace vxs::test {
 
 struct Outcome {
+  /// The exit status, or 128 plus the signal number if a signal terminated vxs.
   int exit_code = -1;
   std::string out, err;
 };
 
-/// $VXS_BUILD_DIR/tools/vxs.
+/// Returns $VXS_BUILD_DIR/tools/vxs.
 [[nodiscard]] std::string vxs_binary();
-/// Runs it to its end, with stdout and stderr in files. Throws if it runs for over 60 s.
+/// Runs vxs to completion and captures stdout and stderr. TZ defaults to UTC. Throws
+/// std::runtime_error if vxs runs for more than 60 s.
 [[nodiscard]] Outcome run_vxs(const std::vector<std::string>& arguments,
                               const std::map<std::string, std::string>& environment = {});
-/// Runs it on a new terminal of its own and returns what the terminal shows (newlines are "\r\n").
+/// Runs vxs on a new pseudo-terminal. The result's `out` contains all terminal output, with "\r\n"
+/// line endings.
 [[nodiscard]] Outcome run_vxs_on_terminal(const std::vector<std::string>& arguments,
                                           const std::map<std::string, std::string>& environment);
 

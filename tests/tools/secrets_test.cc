@@ -1,4 +1,5 @@
-// Credentials inside values, end to end: vxs report, restore and redact, and recovery from Git.
+// End-to-end tests for credentials inside values: vxs report, restore and redact, and recovery from
+// Git.
 #include <gmock/gmock.h>
 
 #include <cstdlib>
@@ -77,7 +78,7 @@ class SecretsTest : public testing::Test {
   int syncs_ = 0;
 };
 
-TEST_F(SecretsTest, ReportMasksAnUnredactedHistory) {
+TEST_F(SecretsTest, ReportMasksUnredactedHistory) {
   disable_redaction();
   add_vm();
   ASSERT_THAT(vxs({"why", "db1"}).out, testing::HasSubstr(kTarget));
@@ -111,7 +112,7 @@ TEST_F(SecretsTest, HistoryIsMaskedByDefault) {
   EXPECT_EQ(vxs({"fsck"}).exit_code, 0);
 }
 
-TEST_F(SecretsTest, RedactWithoutAPathCleansAnExistingHistory) {
+TEST_F(SecretsTest, RedactWithoutPathCleansExistingHistory) {
   disable_redaction();
   add_vm();
   ASSERT_TRUE(history_has_secret());
@@ -128,7 +129,7 @@ TEST_F(SecretsTest, RedactWithoutAPathCleansAnExistingHistory) {
 TEST_F(SecretsTest, RestoreSkipsMaskedValuesEvenWithForce) {
   put("/tool/a/params", kTarget);
   put("/tool/b/params", kTarget);
-  put("/tool/c/params", kMasked);  // the client's own text, which is complete
+  put("/tool/c/params", kMasked);  // The client wrote this text; it was not masked.
   const std::string then = sync();
   put("/tool/a/params", "newer");
   put("/tool/c/params", "newer");

@@ -1,3 +1,5 @@
+// Tests of `vxs status` against a fake daemon.
+
 #include <gmock/gmock.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -23,7 +25,7 @@ namespace {
 using namespace std::string_literals;
 using testing::HasSubstr;
 
-/// A daemon that answers each client's first request with the reply given.
+/// A fake daemon that sends a fixed reply to the first request of each client.
 class FakeDaemon {
  public:
   FakeDaemon(const std::string& path, std::uint32_t reply_type, std::string reply)
@@ -44,10 +46,10 @@ class FakeDaemon {
   FakeDaemon(const FakeDaemon&) = delete;
   FakeDaemon& operator=(const FakeDaemon&) = delete;
 
-  /// What was asked last; to be read after vxs ended.
+  /// The most recent request. Read it only after vxs has exited.
   std::array<std::uint32_t, 4> header{};
   std::string payload;
-  /// Other replies, by what is asked; to be set before vxs begins.
+  /// Replies that override the default, keyed by request payload. Set them before starting vxs.
   std::map<std::string, std::string> others{};
 
  private:
@@ -78,7 +80,7 @@ class StatusTest : public SampleTest {
   [[nodiscard]] std::string socket_path() const { return dir_.path() + "/run/socket"; }
 };
 
-/// Without the line breaks that a screen needs.
+/// Undoes the line wrapping of `vxs status`.
 std::string unwrapped(std::string text) {
   for (std::size_t at = 0; (at = text.find("\n  ", at)) != std::string::npos;) {
     text.replace(at, 3, " ");
@@ -86,7 +88,7 @@ std::string unwrapped(std::string text) {
   return text;
 }
 
-TEST_F(StatusTest, WithoutADaemonSaysSoAndShowsTheRest) {
+TEST_F(StatusTest, ReportsMissingDaemonAndShowsHistory) {
   const Outcome run = vxs({"status"});
   EXPECT_EQ(run.exit_code, 1) << run.err;
   EXPECT_THAT(unwrapped(run.out), HasSubstr("! cannot connect to " + socket_path()));
@@ -98,26 +100,26 @@ TEST_F(StatusTest, WithoutADaemonSaysSoAndShowsTheRest) {
   EXPECT_THAT(all.out, HasSubstr("  failed-transactions:         1\n"));
 }
 
-TEST_F(StatusTest, AllIsWhateverTheDaemonSaysOfItself) {
+TEST_F(StatusTest, AllPrintsEveryDaemonStatusLine) {
   FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nlag: 0.2 s\nweird key: \x1b[31m\n\0"s);
   const Outcome run = vxs({"status", "--all"});
   EXPECT_EQ(run.exit_code, 0) << run.out;
-  EXPECT_EQ(daemon.header[0], 0u);  // CONTROL
+  EXPECT_EQ(daemon.header[0], 0u);  // XS_CONTROL
   EXPECT_EQ(daemon.payload, std::string("vxs-status\0", 11));
   EXPECT_THAT(run.out, HasSubstr("No problems found.\n"));
   EXPECT_THAT(run.out, HasSubstr("  lag:                         0.2 s\n"));
   EXPECT_THAT(run.out, HasSubstr("  weird key:                   \\x1b[31m\n"));
 }
 
-TEST_F(StatusTest, JsonIsOneObjectWithAllParts) {
+TEST_F(StatusTest, JsonIsOneObjectWithAllSections) {
   FakeDaemon daemon(socket_path(), 0, "version: 1\nseq: 15\nhistory: suspended\n\0"s);
-  const auto all = objects(vxs({"status", "--json"}).out);
-  ASSERT_EQ(all.size(), 1u);
-  EXPECT_EQ(all[0]["daemon"]["seq"], 15);
-  EXPECT_EQ(all[0]["history"]["seq"], 11);
-  EXPECT_TRUE(all[0]["journal"].contains("directory"));
-  ASSERT_EQ(all[0]["problems"].size(), 1u);
-  EXPECT_EQ(all[0]["problems"][0]["severity"], "critical");
+  const auto entries = objects(vxs({"status", "--json"}).out);
+  ASSERT_EQ(entries.size(), 1u);
+  EXPECT_EQ(entries[0]["daemon"]["seq"], 15);
+  EXPECT_EQ(entries[0]["history"]["seq"], 11);
+  EXPECT_TRUE(entries[0]["journal"].contains("directory"));
+  ASSERT_EQ(entries[0]["problems"].size(), 1u);
+  EXPECT_EQ(entries[0]["problems"][0]["severity"], "critical");
 }
 
 TEST_F(StatusTest, JsonValuesAreTyped) {
@@ -141,15 +143,15 @@ TEST_F(StatusTest, JsonValuesAreTyped) {
   EXPECT_EQ(status.at("replication").at("lag_records"), 0);
 }
 
-TEST_F(StatusTest, JsonReportsAnAbsentDaemonAsNull) {
+TEST_F(StatusTest, JsonReportsMissingDaemonAsNull) {
   const auto status = objects(vxs({"status", "--json"}).out).at(0);
   EXPECT_TRUE(status.at("daemon").is_null());
   EXPECT_TRUE(status.at("replication").is_null());
   EXPECT_THAT(status.at("daemon_error").get<std::string>(), HasSubstr(socket_path()));
 }
 
-TEST_F(StatusTest, AnotherXenstoredIsNamedAsSuch) {
-  // The C daemon, oxenstored, and one that says anything.
+TEST_F(StatusTest, DetectsOtherXenstoreDaemons) {
+  // The replies of C xenstored, oxenstored and an arbitrary other daemon.
   for (const auto& [type, reply] :
        {std::pair{16U, "EINVAL\0"s}, {0U, "OK\0"s}, {0U, "error: unknown\n\0"s}}) {
     std::filesystem::remove(socket_path());
@@ -164,22 +166,22 @@ TEST_F(StatusTest, AnotherXenstoredIsNamedAsSuch) {
   }
 }
 
-TEST_F(StatusTest, TheOkOfOxenstoredIsNoAnswerToOtherCommandsEither) {
+TEST_F(StatusTest, QuotaDetectsOxenstoredOkReply) {
   FakeDaemon daemon(socket_path(), 0, "OK\0"s);
   const Outcome run = vxs({"quota"});
   EXPECT_NE(run.exit_code, 0) << run.out;
   EXPECT_THAT(run.err, HasSubstr("is not vxenstored"));
 }
 
-TEST_F(StatusTest, SaysThatTheJournalHasLessRoomThanItMayTake) {
+TEST_F(StatusTest, WarnsWhenFreeSpaceIsBelowJournalLimit) {
   std::filesystem::create_directory(dir_.path() + "/journal");
   FakeDaemon daemon(socket_path(), 0,
                     "version: 1\njournal-bytes: 90\njournal-limit-bytes: 1000000000000000000\n\0"s);
   EXPECT_THAT(vxs({"status"}).out, HasSubstr("! Low disk space for the journal"));
 }
 
-// However much is wrong, the worst is seen first, and nothing scrolls away.
-TEST_F(StatusTest, FitsAScreenAndBeginsWithWhatIsUrgent) {
+// However many problems there are, the most severe comes first and the output fits on one screen.
+TEST_F(StatusTest, FitsOnScreenWithCriticalProblemsFirst) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   const auto now_us = std::chrono::duration_cast<std::chrono::microseconds>(now).count();
   std::string status =
@@ -202,7 +204,7 @@ TEST_F(StatusTest, FitsAScreenAndBeginsWithWhatIsUrgent) {
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.out, testing::StartsWith("! The history is suspended: "));
   EXPECT_THAT(run.out, HasSubstr(" more problems not shown; run `vxs status --all`.\n"));
-  EXPECT_LE(lines(run.out).size(), 23u) << "the prompt needs a row\n" << run.out;
+  EXPECT_LE(lines(run.out).size(), 23u) << "one row is reserved for the prompt\n" << run.out;
   const Outcome all = vxs({"status", "--all"});
   EXPECT_THAT(unwrapped(all.out), HasSubstr("! dom14 exceeded its 'nodes' quota (1000) 12 times"));
   EXPECT_THAT(unwrapped(all.out), HasSubstr("! No supervisor is running"));

@@ -1,4 +1,5 @@
-// vxs export and vxs import, with the packaged C xenstored at the other end of the stream.
+// Tests of `vxs export` and `vxs import`, including exchanges of state with the packaged C
+// xenstored.
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <sys/socket.h>
@@ -47,7 +48,7 @@ void write(FrameClient& client, const std::string& path, std::string_view value)
   must(client, kWrite, zstrings({path}).append(value));
 }
 
-/// All nodes with values and permissions, as xenstore-ls shows them.
+/// Returns the xenstore-ls output for all nodes, with values and permissions.
 std::string listing(const std::string& rundir) {
   const TempDir dir;
   Command command;
@@ -64,7 +65,8 @@ std::string listing(const std::string& rundir) {
 
 std::string home(std::uint32_t domid) { return "/local/domain/" + std::to_string(domid); }
 
-/// What a toolstack writes of a domain, and where vxs import finds who it was.
+/// Writes the nodes that a toolstack creates for a domain. `vxs import` uses them to identify the
+/// domain.
 void make_home(WireClient& dom0, const fakexen::Domain& domain) {
   std::string uuid;
   for (std::size_t i = 0; i < domain.handle.size(); ++i) {
@@ -84,7 +86,7 @@ void make_home(WireClient& dom0, const fakexen::Domain& domain) {
   must(dom0, kSetPerms, zstrings({path + "/data", "n" + id}));
 }
 
-/// A stream with other records.
+/// Returns a copy of `stream` with `modify` applied to each record.
 std::string changed(const std::string& stream, const std::function<void(wire::Record&)>& change) {
   std::string out;
   auto reader = wire::StreamReader::open(stream);
@@ -114,8 +116,8 @@ class StreamTest : public testing::Test {
   std::string file_ = files_.path() + "/stream";
 };
 
-/// A machine with guests 5 and 6 (which acts for 5), served by the packaged C xenstored, whose
-/// state is then taken by a live update to a program that only copies it.
+/// Runs the packaged C xenstored on a fake machine with guests 5 and 6. Its state is captured
+/// through a live update to a script that only copies the state file.
 class StockToOurs : public StreamTest {
  protected:
   void SetUp() override {
@@ -135,7 +137,8 @@ class StockToOurs : public StreamTest {
     }
   }
 
-  /// Ends the C daemon. `client` is whom the file's last answer is for.
+  /// Saves the state of C xenstored to `file_`, which terminates the daemon. `client` requests the
+  /// live update, so the stream's pending reply is addressed to it.
   void dump(WireClient& client) {
     const std::string script = files_.path() + "/take";
     save(script, "#!/bin/sh\ncd \"$XENSTORED_RUNDIR\" && cp state_dump copy && mv copy dump\n");
@@ -155,13 +158,13 @@ class StockToOurs : public StreamTest {
   std::vector<FakeGuest> guests_;
 };
 
-TEST_F(StockToOurs, H8_TreeGuestsAndWatchesOfTheStockDaemonGoOnWithOurs) {
+TEST_F(StockToOurs, H8_PreservesTreeGuestsAndWatches) {
   WireClient dom0(stock_->socket_path());
   FakeGuest& five = guests_[0];
   write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
   write(dom0, "/tool/z/deep", "");
   write(dom0, "/tool/a", "after z");
-  must(dom0, kSetPerms, zstrings({"/tool/a", "b0", "r5", "w6", "n77"}));  // there is no 77
+  must(dom0, kSetPerms, zstrings({"/tool/a", "b0", "r5", "w6", "n77"}));  // dom77 does not exist.
   must(dom0, kSetPerms, zstrings({"@releaseDomain", "n0", "r5"}));
   must(dom0, kSetTarget, zstrings({"6", "5"}));
   must(dom0, kWatch, zstrings({"/tool", "dom0"}));
@@ -193,7 +196,8 @@ TEST_F(StockToOurs, H8_TreeGuestsAndWatchesOfTheStockDaemonGoOnWithOurs) {
   EXPECT_EQ(again.call(kIsDomainIntroduced, zstrings({"5"})).payload, zstrings({"T"}));
   EXPECT_EQ(again.call(kGetPerms, zstrings({"@releaseDomain"})).payload, zstrings({"n0", "r5"}));
 
-  // The guests notice nothing: five reads what it owns, six acts for it, the watches fire.
+  // The guests are unaffected: dom5 can read its nodes, dom6 can act on behalf of its target dom5,
+  // and the watches fire.
   (void)five.drain(std::chrono::milliseconds(100));
   EXPECT_EQ(five.call(kRead, zstrings({"data/mine"})).payload, "five");
   EXPECT_EQ(five.call(kRead, zstrings({"/tool/binary"})).error(), "EACCES");
@@ -202,7 +206,8 @@ TEST_F(StockToOurs, H8_TreeGuestsAndWatchesOfTheStockDaemonGoOnWithOurs) {
   EXPECT_THAT(five.drain(std::chrono::milliseconds(100)),
               testing::UnorderedElementsAre(Event{"data/mine", "relative"},
                                             Event{home(5) + "/data/mine", "absolute"}));
-  // The entry of a domain that did not exist stays without effect when it comes (XSA-417).
+  // XSA-417: a permission entry for a nonexistent domain must not take effect when that domain is
+  // created later.
   const auto late = machine_.create_domain(77);
   FakeGuest late_guest(machine_.machine(), 77);
   must(again, kIntroduce, late_guest.introduction());
@@ -212,7 +217,7 @@ TEST_F(StockToOurs, H8_TreeGuestsAndWatchesOfTheStockDaemonGoOnWithOurs) {
   EXPECT_EQ(late_guest.call(kRead, zstrings({home(5) + "/data/mine"})).error(), "EACCES");
 }
 
-TEST_F(StockToOurs, H8_WithoutTheToolstacksNodesADomainIsNotTakenForTheOneItMayBe) {
+TEST_F(StockToOurs, H8_DoesNotGuessDomainIdentityWithoutToolstackNodes) {
   WireClient dom0(stock_->socket_path());
   must(dom0, kRm, zstrings({home(6) + "/store"}));
   must(dom0, kRm, zstrings({home(5) + "/vm"}));
@@ -230,15 +235,16 @@ TEST_F(StockToOurs, H8_WithoutTheToolstacksNodesADomainIsNotTakenForTheOneItMayB
   EXPECT_EQ(again.call(kIsDomainIntroduced, zstrings({"6"})).payload, zstrings({"F"}));
 }
 
-// Bug: the daemon hears no unique ids of Xen, and took every domain that has one for dead.
-TEST_F(StockToOurs, Bug_H9_DomainsWithAUniqueIdGoOnWithOurs) {
+// Regression test: the daemon does not get unique domain IDs from Xen, so it treated every imported
+// domain that had one as destroyed.
+TEST_F(StockToOurs, Bug_H9_PreservesDomainsWithUniqueId) {
   WireClient dom0(stock_->socket_path());
   for (FakeGuest& guest : guests_) write(guest, "data/mine", "its own");
   must(guests_[0], kWatch, zstrings({"data", "token"}));
   (void)guests_[0].drain();
   const std::string before = listing(rundir_.path());
   dump(dom0);
-  // As xenstored writes it since 4.21, of its own domain too.
+  // Add unique IDs, as C xenstored does since 4.21, including for the domain that it runs in.
   save(file_, changed(support::contents(file_), [](wire::Record& record) {
          auto* one = std::get_if<wire::Connection>(&record);
          if (one == nullptr) return;
@@ -247,7 +253,7 @@ TEST_F(StockToOurs, Bug_H9_DomainsWithAUniqueIdGoOnWithOurs) {
        }));
   const Outcome run = vxs(ours_->dir(), {"import", file_});
   ASSERT_EQ(run.exit_code, 0) << run.err;
-  for (const char* const daemon : {"the first", "the next"}) {
+  for (const char* const daemon : {"first start", "second start"}) {
     SCOPED_TRACE(daemon);
     ours_->restart();
     EXPECT_EQ(listing(ours_->dir()), before);
@@ -268,14 +274,14 @@ int listen_at(const std::string& path) {
   std::strncpy(address.sun_path, path.c_str(), sizeof address.sun_path - 1);
   EXPECT_EQ(bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address), 0);
   EXPECT_EQ(listen(fd, 5), 0);
-  const int high = fcntl(fd, F_DUPFD, 100);  // out of the shell's way
+  const int high = fcntl(fd, F_DUPFD, 100);  // Stay clear of the descriptors that the shell uses.
   close(fd);
   return high;
 }
 
 class OursToStock : public StreamTest {
  protected:
-  /// The packaged C daemon, begun with the stream in file_.
+  /// Starts the packaged C xenstored from the stream in `file_`.
   StockDaemon start_stock(const FakeMachine& machine) {
     const int fd = listen_at(rundir_.path() + "/socket");
     save(rundir_.path() + "/state_dump",
@@ -290,7 +296,7 @@ class OursToStock : public StreamTest {
   TempDir rundir_{"/dev/shm"};
 };
 
-TEST_F(OursToStock, H8_TheStockDaemonStartsFromWhatWeExport) {
+TEST_F(OursToStock, H8_StockDaemonStartsFromExportedStream) {
   FakeMachine machine;
   const auto five = machine.create_domain(5);
   VxenstoredOptions options;
@@ -299,7 +305,7 @@ TEST_F(OursToStock, H8_TheStockDaemonStartsFromWhatWeExport) {
   VxenstoredProcess ours(std::move(options));
   WireClient dom0(ours.socket_path());
   make_home(dom0, five);
-  must(dom0, kSetFeature, zstrings({"5", "6"}));  // not once it is introduced
+  must(dom0, kSetFeature, zstrings({"5", "6"}));  // Not allowed after XS_INTRODUCE.
   FakeGuest guest(machine.machine(), 5);
   must(dom0, kIntroduce, guest.introduction());
   write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
@@ -310,7 +316,7 @@ TEST_F(OursToStock, H8_TheStockDaemonStartsFromWhatWeExport) {
   write(guest, "data/mine", "five");
   must(guest, kWatch, zstrings({"data", "token", "1"}));
   const std::string before = listing(ours.dir());
-  ours.kill9();  // the journal has it
+  ours.kill9();  // The state is in the journal.
 
   const Outcome run = vxs(ours.dir(), {"export", "--stream-version", "1", "--json", file_});
   ASSERT_EQ(run.exit_code, 0) << run.out << run.err;
@@ -331,7 +337,7 @@ TEST_F(OursToStock, H8_TheStockDaemonStartsFromWhatWeExport) {
   EXPECT_EQ(there.call(kIsDomainIntroduced, zstrings({"5"})).payload, zstrings({"T"}));
 }
 
-TEST_F(OursToStock, H8_AStateWithoutXenIsEnoughForTheStockDaemon) {
+TEST_F(OursToStock, H8_StockDaemonAcceptsStateExportedWithoutXen) {
   VxenstoredProcess ours({.parent_dir = "/dev/shm"});
   WireClient dom0(ours.socket_path());
   write(dom0, "/a/b/c", "value");
@@ -342,14 +348,14 @@ TEST_F(OursToStock, H8_AStateWithoutXenIsEnoughForTheStockDaemon) {
   EXPECT_EQ(WireClient(stock.socket_path()).call(kRead, zstrings({"/a/b/c"})).payload, "value");
 }
 
-TEST_F(StreamTest, OurStateMovesToAnotherDirectory) {
+TEST_F(StreamTest, ExportAndImportRoundTrip) {
   VxenstoredProcess ours({.parent_dir = "/dev/shm"});
   WireClient dom0(ours.socket_path());
   write(dom0, "/tool/binary", std::string("a\0b\xff", 4));
   must(dom0, kSetPerms, zstrings({"/tool/binary", "r3", "w4"}));
   must(dom0, kControl, zstrings({"quota", "set", "nodes", "1234"}));
   const std::string before = listing(ours.dir());
-  // Beside the running daemon; the same once it ended.
+  // Export while the daemon is running. An export after shutdown must be identical.
   const Outcome live = vxs(ours.dir(), {"export", file_});
   ASSERT_EQ(live.exit_code, 0) << live.err;
   EXPECT_THAT(live.out, testing::ContainsRegex(" at #[0-9]+ to .* \\(stream version 2\\)"));
@@ -369,7 +375,7 @@ TEST_F(StreamTest, OurStateMovesToAnotherDirectory) {
   WireClient again(ours.socket_path());
   EXPECT_THAT(again.call(kControl, zstrings({"quota"})).payload, HasSubstr("1234"));
   write(again, "/tool/after", "x");
-  // History begins with what was imported.
+  // The history starts with the imported state.
   Outcome after;
   EXPECT_TRUE(support::eventually([&] {
     after = vxs(ours.dir(), {"at", "now", "read", "/tool/after"});
@@ -379,7 +385,7 @@ TEST_F(StreamTest, OurStateMovesToAnotherDirectory) {
   EXPECT_EQ(vxs(ours.dir(), {"fsck"}).exit_code, 0);
 }
 
-TEST_F(StreamTest, ImportRefusesAStateThatIsThere) {
+TEST_F(StreamTest, ImportRefusesToOverwriteExistingState) {
   VxenstoredProcess ours({.parent_dir = "/dev/shm"});
   ASSERT_EQ(vxs(ours.dir(), {"export", file_}).exit_code, 0);
   const Outcome beside = vxs(ours.dir(), {"import", file_});
@@ -389,15 +395,15 @@ TEST_F(StreamTest, ImportRefusesAStateThatIsThere) {
   std::filesystem::remove_all(ours.journal_dir());
   EXPECT_THAT(vxs(ours.dir(), {"import", file_}).err, HasSubstr("history.git is not empty"));
   std::filesystem::remove_all(ours.state_dir());
-  // All that a take-over leaves which could not read its stream.
+  // A hot swap that cannot read its stream leaves only this lock file behind.
   std::filesystem::create_directory(files_.path() + "/j");
   std::ofstream(files_.path() + "/j/.lock") << "";
   EXPECT_EQ(vxs(ours.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 0);
   EXPECT_EQ(vxs(ours.dir(), {"import", "--journal-dir", files_.path() + "/j", file_}).exit_code, 1);
 }
 
-// Nothing of it is in its journal's directory.
-TEST_F(StreamTest, ImportRefusesAStateThatIsInMemoryOnly) {
+// The journal directory of such a daemon contains no state.
+TEST_F(StreamTest, ImportRefusesWhileMemoryOnlyDaemonRuns) {
   const VxenstoredProcess other({.parent_dir = "/dev/shm"});
   ASSERT_EQ(vxs(other.dir(), {"export", file_}).exit_code, 0);
   const VxenstoredProcess ours(
@@ -407,7 +413,7 @@ TEST_F(StreamTest, ImportRefusesAStateThatIsInMemoryOnly) {
   EXPECT_THAT(beside.err, HasSubstr("in use by pid " + std::to_string(ours.pid())));
 }
 
-TEST_F(StreamTest, WhatIsNoStreamIsSaidWithRecordAndByte) {
+TEST_F(StreamTest, InvalidStreamErrorIncludesRecordAndOffset) {
   save(file_, "xenstore");
   const std::string rundir = files_.path();
   const Outcome cut = vxs(rundir, {"import", file_});
@@ -436,7 +442,7 @@ TEST_F(StreamTest, DashMeansStandardOutputAndInput) {
   EXPECT_EQ(std::system((source + " export - >/dev/full; [ $? -eq 3 ]").c_str()), 0);
 }
 
-TEST_F(StreamTest, DashRefusesATerminal) {
+TEST_F(StreamTest, DashRefusesTerminal) {
   for (const char* const command : {"export", "import"}) {
     const Outcome run = run_vxs_on_terminal({command, "-"}, {{"XENSTORED_RUNDIR", files_.path()}});
     EXPECT_EQ(run.exit_code, 2) << command;
@@ -444,7 +450,7 @@ TEST_F(StreamTest, DashRefusesATerminal) {
   }
 }
 
-TEST_F(StreamTest, ExportOfNothingIsNotFound) {
+TEST_F(StreamTest, ExportFailsWithoutJournal) {
   const Outcome run = vxs(files_.path(), {"export", file_});
   EXPECT_EQ(run.exit_code, 1);
   EXPECT_THAT(run.err, HasSubstr("cannot export: no journal in "));
@@ -452,7 +458,7 @@ TEST_F(StreamTest, ExportOfNothingIsNotFound) {
   EXPECT_EQ(vxs(files_.path(), {"export", "--stream-version", "3", file_}).exit_code, 2);
 }
 
-TEST_F(StreamTest, AStateThatIsOnlyInMemoryIsNotExportedOld) {
+TEST_F(StreamTest, ExportRefusesWhileMemoryOnlyDaemonRuns) {
   VxenstoredProcess ours({.args = {"--durability", "memory"}, .parent_dir = "/dev/shm"});
   WireClient dom0(ours.socket_path());
   write(dom0, "/a", "value");

@@ -1,3 +1,5 @@
+// Tests of terminal output: colours, the pager and escaping.
+
 #include <gmock/gmock.h>
 
 #include <csignal>
@@ -20,7 +22,7 @@ class TerminalTest : public SampleTest {
   }
 };
 
-TEST_F(TerminalTest, ColoursOnATerminal) {
+TEST_F(TerminalTest, UsesColoursOnTerminal) {
   const Outcome run = on_terminal({"log"});
   EXPECT_EQ(run.exit_code, 0);
   EXPECT_THAT(run.out, HasSubstr("\x1b[33m#11      \x1b[0m"));
@@ -44,7 +46,7 @@ TEST_F(TerminalTest, PagerIsSkippedWhenDisabledOrUnsuitable) {
   EXPECT_EQ(on_terminal({"--no-pager", "log"}, variables).out, plain);
   EXPECT_EQ(on_terminal({"log"}, {{"PAGER", kMarkingPager}, {"VXS_PAGER", ""}}).out, plain);
   EXPECT_THAT(on_terminal({"path", "/"}, variables).out, Not(HasSubstr("paged")));
-  // The invalid revision makes --follow exit. Its message would go through a pager.
+  // The invalid revision makes --follow exit. The error would be prefixed if a pager were in use.
   EXPECT_THAT(on_terminal({"log", "--follow", "--since", "soon"}, variables).out,
               testing::StartsWith("vxs: "));
   variables.merge(environment());
@@ -58,7 +60,7 @@ TEST_F(TerminalTest, MissingPagerFallsBackToTheTerminal) {
 }
 
 TEST_F(TerminalTest, PagerDoesNotChangeTheExitStatus) {
-  EXPECT_EQ(on_terminal({"log"}, {{"PAGER", "false"}}).exit_code, 0) << "quits without reading";
+  EXPECT_EQ(on_terminal({"log"}, {{"PAGER", "false"}}).exit_code, 0) << "pager exits early";
   const Outcome failed = on_terminal({"blame", "/missing"}, {{"PAGER", kMarkingPager}});
   EXPECT_EQ(failed.exit_code, 1);
   EXPECT_THAT(failed.out, testing::StartsWith("paged: vxs: "));
@@ -71,19 +73,19 @@ TEST_F(TerminalTest, WaitsForThePagerEvenWhenInterrupted) {
   EXPECT_EQ(run.out, "pager exits\r\n");
 }
 
-TEST_F(TerminalTest, NoColorAndColorNeverMeanNoColours) {
+TEST_F(TerminalTest, NoColorAndColorNeverDisableColours) {
   EXPECT_THAT(on_terminal({"log"}, {{"NO_COLOR", "1"}}).out, Not(HasSubstr("\x1b")));
   EXPECT_THAT(on_terminal({"log", "--color", "never"}).out, Not(HasSubstr("\x1b")));
   EXPECT_THAT(on_terminal({"log", "--color=always"}, {{"NO_COLOR", "1"}}).out,
               HasSubstr("\x1b[33m"));
 }
 
-TEST_F(TerminalTest, WithoutATerminalThereAreColoursOnlyOnDemand) {
+TEST_F(TerminalTest, PipeGetsColoursOnlyWhenForced) {
   EXPECT_THAT(vxs({"log"}).out, Not(HasSubstr("\x1b")));
   EXPECT_THAT(vxs({"--color", "always", "log"}).out, HasSubstr("\x1b[33m"));
 }
 
-TEST_F(TerminalTest, AGuestsEscapeSequenceNeverReachesTheTerminal) {
+TEST_F(TerminalTest, GuestEscapeSequencesNeverReachTerminal) {
   for (const auto& arguments : std::vector<std::vector<std::string>>{{"log", "-p"},
                                                                      {"show", "5"},
                                                                      {"diff", "4", "5"},

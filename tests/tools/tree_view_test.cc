@@ -1,3 +1,5 @@
+// Tests of reading and comparing trees in a history repository.
+
 #include "store/history_reader/tree_view.hh"
 
 #include <gmock/gmock.h>
@@ -34,7 +36,7 @@ class TreeViewTest : public testing::Test {
     const auto done = diff_trees(TreeView(*repository_, from), TreeView(*repository_, to), path,
                                  [&](const NodeChange& change) {
                                    std::string text = change.path;
-                                   if (change.created) text += " made";
+                                   if (change.created) text += " created";
                                    if (change.removed) text += " removed";
                                    if (change.below_removed) text += " with its parent";
                                    if (!change.created && !change.removed) {
@@ -98,7 +100,7 @@ TEST_F(TreeViewTest, ReadsEscapedValuesBucketsAndLongNames) {
   EXPECT_THAT(names(tree, "/d"), ElementsAre("x", "1234", "dir", long_leaf, long_directory));
 }
 
-TEST_F(TreeViewTest, TracesThePathOfWhatExistsAndOfWhatDoesNot) {
+TEST_F(TreeViewTest, TracesGitPathOfExistingAndMissingNodes) {
   test::Model model = small_model();
   model["/d"].fanned = true;
   const ObjectId root = writer_.write_tree(model);
@@ -116,7 +118,7 @@ TEST_F(TreeViewTest, TracesThePathOfWhatExistsAndOfWhatDoesNot) {
   EXPECT_EQ(git_path("@releaseDomain"), ".special/releaseDomain");
 }
 
-TEST_F(TreeViewTest, DiffSaysWhatXenstoreSees) {
+TEST_F(TreeViewTest, DiffReportsXenstoreChanges) {
   test::Model before = small_model();
   test::Model after = before;
   after["/a"].value = "changed";
@@ -128,14 +130,14 @@ TEST_F(TreeViewTest, DiffSaysWhatXenstoreSees) {
   const ObjectId to = writer_.write_tree(after);
   open();
   EXPECT_THAT(changes(from, to),
-              ElementsAre("/a value", "/b perms", "/d value", "/d/x removed", "/d/y made"));
-  EXPECT_THAT(changes(from, to, "/d"), ElementsAre("/d value", "/d/x removed", "/d/y made"));
+              ElementsAre("/a value", "/b perms", "/d value", "/d/x removed", "/d/y created"));
+  EXPECT_THAT(changes(from, to, "/d"), ElementsAre("/d value", "/d/x removed", "/d/y created"));
   EXPECT_THAT(changes(from, to, "/a"), ElementsAre("/a value"));
   EXPECT_THAT(changes(from, from), ElementsAre());
   EXPECT_THAT(changes(from, to, "/none"), ElementsAre());
 }
 
-TEST_F(TreeViewTest, DiffDoesNotShowBucketsNorALeafsMoveIntoADirectory) {
+TEST_F(TreeViewTest, DiffIgnoresBucketsAndLeafToDirectoryConversion) {
   test::Model before = small_model();
   test::Model after = before;
   after["/"].fanned = true;
@@ -146,7 +148,7 @@ TEST_F(TreeViewTest, DiffDoesNotShowBucketsNorALeafsMoveIntoADirectory) {
   EXPECT_THAT(changes(from, to), ElementsAre());
 }
 
-TEST_F(TreeViewTest, DiffShowsSubtreesThatComeAndGoAndNodesMadeAnew) {
+TEST_F(TreeViewTest, DiffReportsCreatedRemovedAndRecreatedNodes) {
   test::Model before = small_model();
   test::Model gone = before;
   gone.erase("/d");
@@ -158,14 +160,14 @@ TEST_F(TreeViewTest, DiffShowsSubtreesThatComeAndGoAndNodesMadeAnew) {
   const ObjectId again = writer_.write_tree(anew);
   open();
   EXPECT_THAT(changes(from, without), ElementsAre("/d removed", "/d/x removed with its parent"));
-  EXPECT_THAT(changes(without, from), ElementsAre("/d made", "/d/x made"));
-  EXPECT_THAT(changes(from, again), ElementsAre("/a made removed"));
-  EXPECT_THAT(
-      changes(ObjectId{}, without),
-      ElementsAre("/ made", "/a made", "/b made", "@introduceDomain made", "@releaseDomain made"));
+  EXPECT_THAT(changes(without, from), ElementsAre("/d created", "/d/x created"));
+  EXPECT_THAT(changes(from, again), ElementsAre("/a created removed"));
+  EXPECT_THAT(changes(ObjectId{}, without),
+              ElementsAre("/ created", "/a created", "/b created", "@introduceDomain created",
+                          "@releaseDomain created"));
 }
 
-TEST_F(TreeViewTest, DamagedMetaIsAnErrorAndNoCrash) {
+TEST_F(TreeViewTest, CorruptMetaReturnsError) {
   const ObjectId blob = writer_.write_object(GIT_OBJECT_BLOB, "no newline");
   const ObjectId root =
       writer_.write_object(GIT_OBJECT_TREE, std::string("100644 a\0", 9) + std::string(blob.raw()));

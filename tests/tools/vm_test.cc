@@ -1,4 +1,4 @@
-// VMs by name, and the questions of `vxs log`, on what the real writer writes.
+// Tests of VM name resolution and `vxs log` filters, on a history produced by the real writer.
 #include <gmock/gmock.h>
 
 #include "tests/store/history/history_fixture.hh"
@@ -13,7 +13,8 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::Not;
 
-// web1 is dom1 at Seq 2 to 5, and dom2 from Seq 7 on; in between dom1 is db.
+// web1 is dom1 from #2 to #5, and dom2 from #7. At #6, domid 1 is reused for db. Trailing comments
+// give the sequence numbers.
 class VxsVmTest : public HistoryFixture {
  protected:
   VxsVmTest() {
@@ -49,7 +50,7 @@ class VxsVmTest : public HistoryFixture {
     arguments.insert(arguments.begin(), {"--repository", repository});
     return test::run_vxs(arguments);
   }
-  /// The Seqs of `vxs log`.
+  /// Runs `vxs log` with `arguments` and returns the sequence numbers that it prints.
   std::vector<Seq> seqs(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "log");
     const test::Outcome run = vxs(arguments);
@@ -64,19 +65,19 @@ class VxsVmTest : public HistoryFixture {
   }
 };
 
-TEST_F(VxsVmTest, APathInAVmIsThatOfTheVmThatIsThere) {
+TEST_F(VxsVmTest, VmPathResolvesToInstanceAtRevision) {
   EXPECT_EQ(value("web1:data/x"), "new\n");
   EXPECT_EQ(value("web1/2:data/x"), "new\n");
   EXPECT_EQ(value("web1 (dom2):data/x"), "new\n");
   EXPECT_EQ(value("dom1:data/x"), "other\n");
   EXPECT_EQ(value("db:data/x"), "other\n");
-  EXPECT_EQ(value("web1:data/x", "3"), "old\n") << "then it was dom1";
+  EXPECT_EQ(value("web1:data/x", "3"), "old\n") << "web1 was dom1 at #3";
   EXPECT_THAT(value("nobody:data/x"), HasSubstr("cannot find VM 'nobody'"));
   EXPECT_EQ(vxs({"path", "web1:name"}).out, "local/domain/~0xx/2/name\n");
   EXPECT_THAT(vxs({"blame", "web1:data"}).out, HasSubstr("web1 (dom2)"));
 }
 
-TEST_F(VxsVmTest, ALifeEndsWhereTheNextOneBegins) {
+TEST_F(VxsVmTest, SeparatesInstancesWithSameNameOrDomid) {
   EXPECT_THAT(seqs({"web1:data"}), ElementsAre(9));
   EXPECT_THAT(seqs({"web1@3:"}), ElementsAre(5, 4, 3, 2));
   EXPECT_THAT(seqs({"web1@3:data/x"}), ElementsAre(5, 3));
@@ -88,7 +89,7 @@ TEST_F(VxsVmTest, ALifeEndsWhereTheNextOneBegins) {
   EXPECT_THAT(seqs({"--domain", "dom1@6"}), ElementsAre(8));
 }
 
-TEST_F(VxsVmTest, AVmThatIsGoneHasNothingOfTheNextOneWithItsDomid) {
+TEST_F(VxsVmTest, DestroyedVmDoesNotResolveToReusedDomid) {
   scenario.remove("/local/domain/2");  // 12
   start(2, "other");                   // 13
   flush();
@@ -103,7 +104,7 @@ TEST_F(VxsVmTest, AVmThatIsGoneHasNothingOfTheNextOneWithItsDomid) {
   EXPECT_THAT(vxs({"quota", "web1"}).err, HasSubstr("web1: the VM no longer exists"));
 }
 
-TEST_F(VxsVmTest, TopCountsEachLifeOfADomidByItselfAndWithinTheRange) {
+TEST_F(VxsVmTest, TopCountsInstancesSeparatelyAndHonoursRange) {
   Seq before = 0;
   for (const Incarnation life : {5U, 7U}) {
     start(3, "life" + std::to_string(life));
@@ -118,17 +119,17 @@ TEST_F(VxsVmTest, TopCountsEachLifeOfADomidByItselfAndWithinTheRange) {
   }
   flush();
   const std::string all = vxs({"--json", "top"}).out;
-  EXPECT_THAT(all,
-              HasSubstr(R"-("author":"life5 (dom3)","path":"/local/domain/3/x","change_count":50,)-"));
-  EXPECT_THAT(all,
-              HasSubstr(R"-("author":"life7 (dom3)","path":"/local/domain/3/x","change_count":70,)-"));
+  EXPECT_THAT(
+      all, HasSubstr(R"-("author":"life5 (dom3)","path":"/local/domain/3/x","change_count":50,)-"));
+  EXPECT_THAT(
+      all, HasSubstr(R"-("author":"life7 (dom3)","path":"/local/domain/3/x","change_count":70,)-"));
   EXPECT_THAT(
       vxs({"top", "--since", std::to_string(before + 10), "--until", std::to_string(before + 40)})
           .out,
       testing::StartsWith("30 changes"));
 }
 
-TEST_F(VxsVmTest, AVmWhoseUuidChangedIsOneVmAndIsFoundByEitherUuid) {
+TEST_F(VxsVmTest, VmWithChangedUuidIsFoundByEitherUuid) {
   const std::string temporary = "a1000000-0000-0000-0000-000000000000";
   const std::string final = "A2000000-0000-0000-0000-000000000000";
   start(3, "moved");
@@ -155,8 +156,8 @@ TEST_F(VxsVmTest, AVmWhoseUuidChangedIsOneVmAndIsFoundByEitherUuid) {
   EXPECT_EQ(vxs({"why", "a3000000-0000-0000-0000-000000000000"}).exit_code, 1);
 }
 
-TEST_F(VxsVmTest, NamesThatBeginAlikeAreOfDifferentVms) {
-  const std::string same(40, 'v');  // commits show less of it
+TEST_F(VxsVmTest, DistinguishesNamesWithLongCommonPrefix) {
+  const std::string same(40, 'v');  // Commit messages truncate names this long.
   start(3, same + "-one");          // 12
   start(4, same + "-two");          // 13
   flush();
@@ -170,7 +171,7 @@ TEST_F(VxsVmTest, NamesThatBeginAlikeAreOfDifferentVms) {
   EXPECT_THAT(seqs({same + "-one:"}), ElementsAre(14, 12));
 }
 
-TEST_F(VxsVmTest, WhyKeepsWhatAGuestWritesOnItsLine) {
+TEST_F(VxsVmTest, WhyEscapesGuestControlCharacters) {
   const std::string forged = "9\nall-is\twell";
   scenario.write("/local/domain/2/device/vif/0/state", forged, 2);
   flush();
@@ -179,9 +180,9 @@ TEST_F(VxsVmTest, WhyKeepsWhatAGuestWritesOnItsLine) {
   EXPECT_THAT(run.out, Not(HasSubstr("\nall-is")));
 }
 
-TEST_F(VxsVmTest, WhyFindsAVmThatBeganWithinAFold) {
+TEST_F(VxsVmTest, WhyFindsVmCreatedInSquashedCommit) {
   writer->note_lag(600'000);
-  constexpr DomId kToolstack = 7;  // only what dom0 does is not folded at once
+  constexpr DomId kToolstack = 7;  // Not dom0, whose changes are not squashed immediately.
   scenario.write("/a", "1", kToolstack);
   scenario.write("/local/domain/3/name", "folded", kToolstack);
   scenario.write("/local/domain/3/device/vif/0/state", "1", kToolstack);
@@ -191,7 +192,7 @@ TEST_F(VxsVmTest, WhyFindsAVmThatBeganWithinAFold) {
   EXPECT_THAT(vxs({"why", "folded"}).out, HasSubstr("folded (dom3)")) << vxs({"why", "folded"}).err;
 }
 
-TEST_F(VxsVmTest, WhyIsContentWithADeviceThatIsNotNeeded) {
+TEST_F(VxsVmTest, WhyAcceptsUnconnectedOptionalDevice) {
   scenario.write("/local/domain/2/device/vkbd/0/state", "1");
   flush();
   const test::Outcome run = vxs({"why", "web1", "vkbd"});
@@ -199,7 +200,7 @@ TEST_F(VxsVmTest, WhyIsContentWithADeviceThatIsNotNeeded) {
   EXPECT_EQ(run.exit_code, 0);
 }
 
-TEST_F(VxsVmTest, LogIsAskedWhoWhatAndWhere) {
+TEST_F(VxsVmTest, LogFiltersByAuthorOperationValueAndPath) {
   EXPECT_THAT(seqs({"--by", "xl"}), ElementsAre(7, 6, 5, 4, 2));
   EXPECT_THAT(seqs({"--by", "vif-bridge"}), ElementsAre(10));
   EXPECT_THAT(seqs({"--by", "900"}), ElementsAre(10));
@@ -215,7 +216,7 @@ TEST_F(VxsVmTest, LogIsAskedWhoWhatAndWhere) {
   EXPECT_THAT(vxs({"log", "web9"}).err, HasSubstr("no VM or pin is named 'web9'"));
 }
 
-TEST_F(VxsVmTest, WhoStartedAProgramDidNotDoWhatItDid) {
+TEST_F(VxsVmTest, LogAttributesOnlyXenstoreClientsToParentProcess) {
   by(scenario.write("/a", "1"), "xl", 901, "pid=700 command=bash");  // 12
   by(scenario.write("/a", "2"), "xenstore-write", 902,
      "unit=command=xl.service pid=700 command=bash");  // 13
@@ -226,7 +227,7 @@ TEST_F(VxsVmTest, WhoStartedAProgramDidNotDoWhatItDid) {
   EXPECT_THAT(seqs({"--by", "xl.service"}), ElementsAre());
 }
 
-TEST_F(VxsVmTest, AValueIsFoundBeyondWhatTheCommitShowsOfIt) {
+TEST_F(VxsVmTest, LogFindsValueTruncatedInCommitMessage) {
   scenario.write("/tool/long", std::string(100, 'a') + "needle");
   std::vector<OwnedChange> many;
   for (int i = 0; i < 100; ++i) {
@@ -239,7 +240,7 @@ TEST_F(VxsVmTest, AValueIsFoundBeyondWhatTheCommitShowsOfIt) {
   EXPECT_THAT(seqs({"--value", "needle"}), ElementsAre(13, 12));
 }
 
-TEST_F(VxsVmTest, ATerminalGetsLinesThatSayOnlyWhatIsNew) {
+TEST_F(VxsVmTest, TerminalLogOmitsRepeatedFields) {
   const auto terminal = [&](std::vector<std::string> arguments, const std::string& columns = "") {
     arguments.insert(arguments.begin(), {"--repository", repository, "log"});
     return test::run_vxs_on_terminal(arguments,
@@ -256,10 +257,10 @@ TEST_F(VxsVmTest, ATerminalGetsLinesThatSayOnlyWhatIsNew) {
               HasSubstr(log("-1 --format=%h --abbrev=10").substr(0, 10)));
   EXPECT_THAT(terminal({"/local/domain/1"}), HasSubstr("xl             web1 (dom1)    remove\r\n"));
   EXPECT_THAT(terminal({"--since", "10"}, "60"), HasSubstr("  vif 0 …\r\n"));
-  EXPECT_THAT(vxs({"log"}).out, Not(HasSubstr("#11"))) << "programs get whole lines";
+  EXPECT_THAT(vxs({"log"}).out, Not(HasSubstr("#11"))) << "pipes get the full format";
 }
 
-TEST_F(VxsVmTest, LogAcceptsAVmAsAnOperand) {
+TEST_F(VxsVmTest, LogAcceptsVmOperand) {
   EXPECT_THAT(seqs({"web1"}), ElementsAre(11, 10, 9, 7));
   EXPECT_THAT(seqs({"web1/1"}), ElementsAre(5, 4, 3, 2));
   EXPECT_THAT(seqs({"web1@5^"}), ElementsAre(5, 4, 3, 2));

@@ -1,5 +1,5 @@
-// The reader on what the real history writer writes, with the model's trees and stock git as
-// judges.
+// Tests of the history reader on the output of the real history writer. The results are compared
+// with the model's trees and with stock Git.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -19,7 +19,7 @@ namespace {
 
 namespace reader = store::reader;
 
-/// Path → value, permissions and children in creation order.
+/// Maps each path to its value, its permissions and its children in creation order.
 using Image = std::map<std::string, std::string>;
 
 Image image_of_model(const store::Tree& tree) {
@@ -67,9 +67,9 @@ class ReaderOfWriterTest : public HistoryFixture {
   }
 
   bool keep_images = false;
-  std::map<Seq, Image> images;  ///< by Seq, if they are kept
+  std::map<Seq, Image> images;  ///< Filled only if `record_images` is set.
 
-  /// Ids of the commits stock git shows for a path, splits left out.
+  /// Returns the commit IDs that stock Git lists for `git_path`, excluding split commits.
   std::vector<std::string> git_log(const std::string& git_path) {
     return lines(
         log("--full-history --no-merges --format=%H --invert-grep --grep='^Split: ' main -- '" +
@@ -77,11 +77,12 @@ class ReaderOfWriterTest : public HistoryFixture {
   }
 };
 
-// Committer times stay at the highest there was, for as long as the clock was stepped back.
-TEST_F(ReaderOfWriterTest, Bug_MomentsAreFoundAlsoAfterTheClockSteppedBack) {
+// After the clock steps back, committer times stay at their previous maximum until it catches up.
+TEST_F(ReaderOfWriterTest, Bug_ResolvesTimesAfterClockStepsBack) {
   constexpr std::int64_t kStart = 1'800'000'000;
   constexpr std::int64_t kMinute = 60;
-  // A minute apart; an hour ahead at the third, in 1970 at the sixth.
+  // The changes are one minute apart, except that the third is an hour ahead and the sixth is in
+  // 1970.
   const std::vector<std::int64_t> times{kStart,
                                         kStart + kMinute,
                                         kStart + 62 * kMinute,
@@ -114,8 +115,8 @@ TEST_F(ReaderOfWriterTest, Bug_MomentsAreFoundAlsoAfterTheClockSteppedBack) {
   EXPECT_EQ(since, (std::vector<Seq>{7, 5, 4, 3}));
 }
 
-// Four records in each second, as of a VM that starts.
-TEST_F(ReaderOfWriterTest, MomentsWithinASecondAreToldApart) {
+// There are four records per second, as during a VM start.
+TEST_F(ReaderOfWriterTest, DistinguishesTimesWithinOneSecond) {
   for (int i = 0; i < 12; ++i) scenario.write("/a", std::to_string(i));
   flush();
   const auto opened = *reader::Repository::open(repository);
@@ -127,7 +128,7 @@ TEST_F(ReaderOfWriterTest, MomentsWithinASecondAreToldApart) {
     const auto id = reader::resolve_moment(opened, moment(record.commit.time_us));
     ASSERT_TRUE(id) << id.error().message;
     const auto commit = *reader::read_commit(opened, *id);
-    // A whole second means all of it.
+    // A time without a fraction covers the whole second.
     const bool is_whole = record.commit.time_us % 1'000'000 == 0;
     EXPECT_EQ(commit.seq(),
               is_whole ? std::min<Seq>(record.commit.seq + 3, 12) : record.commit.seq);
@@ -147,8 +148,8 @@ TEST_F(ReaderOfWriterTest, MomentsWithinASecondAreToldApart) {
   EXPECT_EQ(found, (std::vector<std::int64_t>{750'000, 500'000, 250'000}));
 }
 
-// It was the tree from before the gap, without a word.
-TEST_F(ReaderOfWriterTest, Bug_AMomentWithinAGapIsNotTheTreeFromBeforeIt) {
+// Regression test: a revision inside a gap silently resolved to the tree before the gap.
+TEST_F(ReaderOfWriterTest, Bug_RevisionInsideGapIsNotFound) {
   for (int i = 0; i < 3; ++i) scenario.write("/a", std::to_string(i));
   flush();
   const Seq before = scenario.last_seq();
@@ -171,7 +172,7 @@ TEST_F(ReaderOfWriterTest, Bug_AMomentWithinAGapIsNotTheTreeFromBeforeIt) {
       << within.error().message;
 }
 
-TEST_F(ReaderOfWriterTest, EveryMomentIsTheTreeOfTheModel) {
+TEST_F(ReaderOfWriterTest, EveryRevisionMatchesModel) {
   keep_images = true;
   write_random(300);
   const auto opened = reader::Repository::open(repository);
@@ -182,7 +183,7 @@ TEST_F(ReaderOfWriterTest, EveryMomentIsTheTreeOfTheModel) {
     moment.kind = reader::Moment::Kind::kSeq;
     moment.seq = seq;
     const auto commit = reader::resolve_moment(*opened, moment);
-    if (!commit) continue;  // before the first commit, or a conflict beyond the last
+    if (!commit) continue;  // Before the first commit, or a conflict after the last.
     const auto head = reader::read_commit_head(*opened, *commit);
     ASSERT_EQ(image_of_history(reader::TreeView(*opened, head->tree)), image) << seq;
     ++compared;
@@ -190,7 +191,7 @@ TEST_F(ReaderOfWriterTest, EveryMomentIsTheTreeOfTheModel) {
   EXPECT_GT(compared, 280u);
 }
 
-TEST_F(ReaderOfWriterTest, TheLogOfAPathIsGitsFullHistoryAndWhatOnlyTouchesPermissions) {
+TEST_F(ReaderOfWriterTest, PathLogMatchesGitPlusPermissionChanges) {
   write_random(600);
   const auto opened = reader::Repository::open(repository);
   ASSERT_TRUE(opened);
@@ -236,7 +237,7 @@ TEST_F(ReaderOfWriterTest, TheLogOfAPathIsGitsFullHistoryAndWhatOnlyTouchesPermi
   EXPECT_GT(compared, 100u);
 }
 
-TEST_F(ReaderOfWriterTest, FsckHasNothingAgainstIt) {
+TEST_F(ReaderOfWriterTest, FsckFindsNoProblems) {
   write_random(500);
   const auto opened = reader::Repository::open(repository);
   ASSERT_TRUE(opened);
@@ -246,7 +247,7 @@ TEST_F(ReaderOfWriterTest, FsckHasNothingAgainstIt) {
   EXPECT_GT(counts.failed, 0u);
 }
 
-TEST_F(ReaderOfWriterTest, ADirectorySplitIntoBucketsKeepsTheLogOfItsChildren) {
+TEST_F(ReaderOfWriterTest, LogFollowsChildrenAcrossBucketSplit) {
   for (int i = 0; i < 520; ++i) scenario.write("/many/n" + std::to_string(i), "v");
   scenario.write("/many/n3", "again");
   flush();

@@ -1,5 +1,7 @@
-// Writes the history on which the page is measured: web_make_history REPOSITORY CHANGES. It ends
-// now.
+// Writes the history for the web UI performance tests. Its last change is close to the current
+// time.
+//
+// Usage: web_make_history REPOSITORY CHANGES
 #include <chrono>
 #include <cstdlib>
 #include <exception>
@@ -16,7 +18,7 @@ int main(int argc, char** argv) {
   BusyHistory wanted{.changes = std::atoi(argv[2])};
   const auto now = std::chrono::duration_cast<std::chrono::microseconds>(
       std::chrono::system_clock::now().time_since_epoch());
-  // There are a few more records than changes of guests.
+  // Allow for the records of VM starts and stops in addition to the guest writes.
   wanted.begin_us =
       now.count() - (wanted.changes + wanted.changes / 20 + 100) * BusyHistory::kStepUs;
   try {

@@ -1,4 +1,5 @@
-// Who may ask the page's server, and what: tools/web/access.hh, question.hh, listen.hh.
+// Unit tests for the web UI server's access control, query translation and listener
+// (tools/web/access.hh, query.hh and listen.hh).
 #include <gmock/gmock.h>
 #include <sys/stat.h>
 
@@ -24,7 +25,7 @@ int status(const Caller& caller) {
 constexpr Caller kOwnPage{
     .only_reads = true, .host = "localhost:8642", .site = "same-origin", .origin = ""};
 
-TEST(PageAccess, OwnPageAndProgramsMayAsk) {
+TEST(PageAccess, AllowsSameOriginAndNonBrowserRequests) {
   EXPECT_EQ(status(kOwnPage), 200);
   for (const char* const host : {"127.0.0.1", "127.0.0.1:1", "[::1]:8642", "LocalHost"}) {
     EXPECT_EQ(status({.only_reads = true, .host = host, .site = "none", .origin = ""}), 200)
@@ -33,7 +34,7 @@ TEST(PageAccess, OwnPageAndProgramsMayAsk) {
   }
 }
 
-TEST(PageAccess, OtherNamesForThisMachineAreRefused) {
+TEST(PageAccess, RejectsOtherHostNames) {
   for (const char* const host : {"", "xen1", "localhost.evil.example", "127.0.0.1.evil.example",
                                  "evil.example:8642", "localhost:80a", "[::1].evil.example"}) {
     Caller caller = kOwnPage;
@@ -42,7 +43,7 @@ TEST(PageAccess, OtherNamesForThisMachineAreRefused) {
   }
 }
 
-TEST(PageAccess, OtherPagesAndMethodsAreRefused) {
+TEST(PageAccess, RejectsCrossOriginAndWriteRequests) {
   for (const char* const site : {"cross-site", "same-site", "anything"}) {
     Caller caller = kOwnPage;
     caller.site = site;
@@ -57,7 +58,7 @@ TEST(PageAccess, OtherPagesAndMethodsAreRefused) {
   EXPECT_EQ(status(caller), 405);
 }
 
-TEST(PageAccess, OnlyTheWholeTokenCounts) {
+TEST(PageAccess, RequiresExactToken) {
   const std::string token = make_token();
   EXPECT_THAT(token, testing::MatchesRegex("[0-9a-f]{32}"));
   EXPECT_NE(token, make_token());
@@ -68,10 +69,10 @@ TEST(PageAccess, OnlyTheWholeTokenCounts) {
   }
 }
 
-TEST(PageQuestion, StandsForACommand) {
+TEST(PageQuestion, TranslatesToCommandLine) {
   EXPECT_THAT(words_of("log", {{"path", "/a"}, {"limit", "20"}, {"patch", "1"}, {"path", "/b"}}),
               Optional(ElementsAre("log", "--limit=20", "--patch", "--", "/a", "/b")));
-  EXPECT_THAT(words_of("at", {{"path", "/"}, {"action", "ls"}, {"moment", "-5m"}}),
+  EXPECT_THAT(words_of("at", {{"path", "/"}, {"action", "ls"}, {"rev", "-5m"}}),
               Optional(ElementsAre("at", "--", "-5m", "ls", "/")));
   EXPECT_THAT(words_of("vms", {{"orphans", "1"}}), Optional(ElementsAre("vms", "--orphans", "--")));
   EXPECT_THAT(words_of("pins", {}), Optional(ElementsAre("pin", "list")));
@@ -79,13 +80,13 @@ TEST(PageQuestion, StandsForACommand) {
   EXPECT_THAT(words_of("fleet", {}), Optional(ElementsAre("fleet", "vms")));
 }
 
-TEST(PageQuestion, NoTextBecomesAnOption) {
+TEST(PageQuestion, PreventsOptionInjection) {
   EXPECT_THAT(words_of("log", {{"path", "--repository=/x"}, {"value", "--follow"}}),
               Optional(ElementsAre("log", "--value=--follow", "--", "--repository=/x")));
   EXPECT_FALSE(words_of("log", {{"path", std::string("/a\0b", 4)}}));
 }
 
-TEST(PageQuestion, WhatChangesSomethingOrReadsElsewhereIsNone) {
+TEST(PageQuestion, RejectsDisallowedCommandsAndOptions) {
   for (const char* const command : {"restore", "pin", "redact", "import", "export", "web", "wait",
                                     "report", "fsck", "", "log/", "--help"}) {
     EXPECT_FALSE(words_of(command, {})) << command;
@@ -96,7 +97,7 @@ TEST(PageQuestion, WhatChangesSomethingOrReadsElsewhereIsNone) {
   EXPECT_FALSE(words_of("fleet", {{"command", "put"}}));
 }
 
-TEST(PageListener, SocketIsItsUsersAlone) {
+TEST(PageListener, SocketIsAccessibleOnlyToOwner) {
   const support::TempDir dir;
   const std::string path = dir.path() + "/web.socket";
   {
@@ -108,10 +109,10 @@ TEST(PageListener, SocketIsItsUsersAlone) {
     EXPECT_THAT(listen_at(path).error(),
                 HasSubstr(path + ": another 'vxs web' is using this socket"));
   }
-  EXPECT_TRUE(listen_at(path)) << "nobody listens there any more";
+  EXPECT_TRUE(listen_at(path)) << "a stale socket is replaced";
 }
 
-TEST(PageListener, ReplacesNothingButSockets) {
+TEST(PageListener, DoesNotReplaceRegularFile) {
   const support::TempDir dir;
   const std::string path = dir.path() + "/file";
   std::ofstream(path) << "text";
@@ -119,7 +120,7 @@ TEST(PageListener, ReplacesNothingButSockets) {
   EXPECT_EQ(std::ifstream(path).get(), 't');
 }
 
-TEST(PageListener, PortsAreOfThisMachineAlone) {
+TEST(PageListener, ListensOnlyOnLoopback) {
   const auto listener = listen_at("127.0.0.1:0");
   ASSERT_TRUE(listener) << listener.error();
   EXPECT_GT(listener->port, 0);

@@ -1,4 +1,4 @@
-// What the tests of the page share: a daemon, the server, and Debian's Chromium.
+// Shared helpers for the web UI tests. They start the daemon, the web server and Debian's Chromium.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -9,28 +9,29 @@ import { promisify } from 'node:util';
 
 const build = process.env.VXS_BUILD_DIR;
 if (!build) throw new Error('VXS_BUILD_DIR is not set: run tests/web/run');
-/// `run` puts it into the build directory, so that the sources stay as they are.
+// `run` installs playwright-core in the build directory to keep the source tree clean.
 const { chromium } = createRequire(`${build}/tests/web/npm/`)('playwright-core');
 
-/// How long a test waits for what is to come. The machine may have much to do, and `vxs web` lets all others go first.
-export const patienceMs = Number(process.env.VXS_PAGE_PATIENCE_MS ?? 300_000);
+/// Default timeout. It is long because the machine may be loaded and `vxs web` runs at low priority.
+export const timeoutMs = Number(process.env.VXS_WEB_TIMEOUT_MS ?? 300_000);
 
-/// A daemon with all that it has in `dir`. {environment, pid, write(path, value), settle(), stop()}
+/// Starts a daemon that keeps all its files in `dir`.
+/// Returns {environment, pid, write(path, value), waitForHistory(), stop()}.
 export async function startDaemon(dir) {
   const environment = { ...process.env, XENSTORED_RUNDIR: dir, XENSTORED_PATH: `${dir}/socket` };
-  // With volatile connections, the page does not warn that there is no supervisor.
+  // With --preserve-connections off, the UI does not warn about the missing supervisor.
   const options = ['--no-fork', '--xen', 'off', '--preserve-connections', 'off', '--pid-file', `${dir}/pid`];
   const child = spawn(`${build}/daemon/vxenstored`, options, {
     env: environment,
     stdio: 'inherit',
   });
   const write = (path, value) => promisify(execFile)('xenstore-write', [path, value], { env: environment });
-  for (let tries = 0; ; ++tries) {
+  for (let attempts = 0; ; ++attempts) {
     try {
       await write('/tool/ready', '1');
       break;
     } catch (error) {
-      if (tries === 300) throw error;
+      if (attempts === 300) throw error;
       await sleep(100);
     }
   }
@@ -38,14 +39,14 @@ export async function startDaemon(dir) {
     environment,
     pid: child.pid,
     write,
-    /// Waits until history has all that was done, because vxs waits for two seconds only.
-    async settle() {
-      for (const until = performance.now() + patienceMs; ; await sleep(100)) {
-        // An error has the output, too.
+    /// Waits until the history has caught up. vxs itself waits for only two seconds.
+    async waitForHistory() {
+      for (const deadline = performance.now() + timeoutMs; ; await sleep(100)) {
+        // If vxs exits with a non-zero status, the error object contains its output.
         const { stdout } = await promisify(execFile)(`${build}/tools/vxs`, ['--json', 'status'], { env: environment })
           .catch((error) => error);
         if (JSON.parse(stdout).daemon?.history_lag_records === 0) return;
-        if (performance.now() > until) throw new Error(`history does not come: ${stdout}`);
+        if (performance.now() > deadline) throw new Error(`timed out waiting for the history: ${stdout}`);
       }
     },
     async stop() {
@@ -55,7 +56,8 @@ export async function startDaemon(dir) {
   };
 }
 
-/// `vxs web` with these options of vxs, on a free port unless one is named. {address, origin, token, ssh, pid, stop()}
+/// Starts `vxs web` with the given global options, on `port` or by default on a free port.
+/// Returns {address, origin, token, ssh, pid, stop()}.
 export async function startServer(options, environment = {}, port = 0) {
   const child = spawn(`${build}/tools/vxs`, [...options, '--json', 'web', '--listen', `127.0.0.1:${port}`], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -64,7 +66,7 @@ export async function startServer(options, environment = {}, port = 0) {
   const [line] = await Promise.race([
     once(createInterface(child.stdout), 'line'),
     once(child, 'exit').then(() => {
-      throw new Error('vxs web ended');
+      throw new Error('vxs web exited unexpectedly');
     }),
   ]);
   const { url: address, ssh_command: ssh } = JSON.parse(line);
@@ -86,25 +88,26 @@ export async function startServer(options, environment = {}, port = 0) {
 export const startBrowser = () =>
   chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox', '--disable-gpu'] });
 
-/// A page of the browser on this server. `path`: where it goes after the first visit, such as #/log. With
-/// VXS_PAGE=DIR its files come from there, so that a change of them needs no new build.
+/// Opens the UI in a new browser context, then navigates to `path` (such as #/log) if it is given.
+/// Exceptions and console errors are collected in `page.errors`. If VXS_WEB_ASSETS names a directory,
+/// the UI files are loaded from there, so that they can be changed without a rebuild.
 export async function openPage(browser, server, { path = '', ...options } = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 720 }, timezoneId: 'UTC', ...options });
   const page = await context.newPage();
-  page.setDefaultTimeout(patienceMs);
-  page.faults = [];
-  page.on('pageerror', (error) => page.faults.push(String(error)));
+  page.setDefaultTimeout(timeoutMs);
+  page.errors = [];
+  page.on('pageerror', (error) => page.errors.push(String(error)));
   page.on('console', (message) => {
-    // Answers such as "not found" are errors to the browser, and none to the page.
-    const isFault = message.type() === 'error' && !message.text().startsWith('Failed to load resource');
-    if (isFault) page.faults.push(message.text());
+    // The browser logs responses such as 404 as errors, but the UI expects and handles them.
+    const isError = message.type() === 'error' && !message.text().startsWith('Failed to load resource');
+    if (isError) page.errors.push(message.text());
   });
-  const pageDir = process.env.VXS_PAGE;
-  if (pageDir) {
+  const assetDir = process.env.VXS_WEB_ASSETS;
+  if (assetDir) {
     await page.route(new RegExp(`^${server.origin}/[^/]*$`), async (route) => {
       const name = new URL(route.request().url()).pathname.slice(1) || 'index.html';
       const response = await route.fetch();
-      await route.fulfill({ response, body: await readFile(`${pageDir}/${name}`) });
+      await route.fulfill({ response, body: await readFile(`${assetDir}/${name}`) });
     });
   }
   await page.goto(server.address);

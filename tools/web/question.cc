@@ -23,7 +23,7 @@ constexpr std::array kQuestions{
              .flags = "patch follow",
              .operands = "path"},
     Question{.name = "show", .operands = "commit"},
-    Question{.name = "at", .options = "depth", .operands = "moment action path"},
+    Question{.name = "at", .options = "depth", .operands = "rev action path"},
     Question{.name = "diff", .flags = "starts", .operands = "from to path"},
     Question{.name = "blame", .operands = "path"},
     Question{.name = "conflicts", .options = "since domain"},

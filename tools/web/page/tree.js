@@ -20,7 +20,7 @@ const reveal = (element) => requestAnimationFrame(() => element?.scrollIntoView(
 /// Lists the children of `path`, recursing into those that are expanded.
 function Children({ path, at, depth, opened, toggle, selected }) {
   const hasVms = path === '/local/domain';
-  const result = useQuery('at', { moment: at || 'now', action: 'ls', path, depth: hasVms ? 2 : 1 }, at !== '');
+  const result = useQuery('at', { rev: at || 'now', action: 'ls', path, depth: hasVms ? 2 : 1 }, at !== '');
   const { error, isComplete } = result;
   const names = new Map(result.rows.map((row) => [row.path, row.value]));
   const rows = hasVms ? result.rows.filter((row) => row.path.split('/').length === 4) : result.rows;
@@ -54,7 +54,7 @@ function Children({ path, at, depth, opened, toggle, selected }) {
 }
 
 function NodePanel({ path, at, route }) {
-  const { rows, error, isComplete } = useQuery('at', { moment: at || 'now', action: 'read', path }, at !== '');
+  const { rows, error, isComplete } = useQuery('at', { rev: at || 'now', action: 'read', path }, at !== '');
   const changes = useQuery('log', { path, until: at, limit: 20 }, at !== '');
   const [node] = rows;
   const [last] = changes.rows;

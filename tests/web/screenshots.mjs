@@ -1,4 +1,5 @@
-// Pictures of the page, light and dark: node pictures.mjs REPOSITORY DIR [#/PLACE]
+// Takes screenshots of the web UI in the light and dark colour schemes.
+// Usage: node screenshots.mjs REPOSITORY DIR [#/ROUTE]
 import { openPage, startBrowser, startServer } from './support.mjs';
 
 const [repository, dir, path = '#/timeline?show=failed'] = process.argv.slice(2);
