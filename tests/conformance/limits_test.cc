@@ -1,6 +1,6 @@
 // What bad clients can do to others and to memory. An instrumented build does the same and leaves
-// out what times and sizes mean nothing there. VXS_BARS=1 asks for the bar of times itself instead
-// of ten times as much.
+// out what times and sizes mean nothing there. VXS_THRESHOLDS=1 asks for the bar of times itself
+// instead of ten times as much.
 #include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -32,7 +32,7 @@ constexpr bool kMeasures = true;
 
 constexpr int kBadClients = 62;
 /// With every one of them all bad clients have their turn, so that a few say enough.
-const int kReads = getenv("VXS_BARS") != nullptr ? 3000 : 500;
+const int kReads = getenv("VXS_THRESHOLDS") != nullptr ? 3000 : 500;
 constexpr std::size_t kMiB = 1 << 20;
 
 std::size_t resident_bytes(pid_t pid) {
@@ -201,7 +201,7 @@ TEST_F(Limits, J14_BadClientsCostOthersLittleTimeAndTheDaemonLittleMemory) {
       (static_cast<long>(after) - static_cast<long>(before)) / 1024);
   EXPECT_EQ(client.control({"check"}), "OK");
   if (!kMeasures) return;
-  const int factor = getenv("VXS_BARS") != nullptr ? 10 : 100;
+  const int factor = getenv("VXS_THRESHOLDS") != nullptr ? 10 : 100;
   EXPECT_LE(crowded.p99_own.count(), factor * std::max<long>(alone.p99_own.count(), 10));
   EXPECT_LE(after, before + 2 * kMiB * kBadClients);
 }

@@ -37,7 +37,7 @@ class QuestionsTest : public ::testing::Test {
     std::printf("%7.1f ms  %s\n", took, question.c_str());
     EXPECT_NE(outcome.out.find(answer), std::string::npos)
         << outcome.out.substr(0, 500) << outcome.err;
-    const double bar_ms = std::getenv("VXS_BARS") != nullptr ? 100 : 1000;
+    const double bar_ms = std::getenv("VXS_THRESHOLDS") != nullptr ? 100 : 1000;
     EXPECT_LE(took, bar_ms);
   }
 

@@ -1,7 +1,7 @@
 // Measures the latency and resource usage of the web UI, with a real daemon on a long history. Run it with
 // `tests/web/run performance`.
 //
-// In strict mode (VXS_BARS is set), the thresholds apply to wall-clock time, so the machine must be idle.
+// In strict mode (VXS_THRESHOLDS is set), the thresholds apply to wall-clock time, so the machine must be idle.
 // Otherwise they apply to CPU time, because other tests run in parallel.
 import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
@@ -11,7 +11,7 @@ import { gzipSync } from 'node:zlib';
 import { openPage, startBrowser, startDaemon, startServer, timeoutMs } from './support.mjs';
 
 const dir = process.env.VXS_WEB_RUNDIR; // Contains state/history.git.
-const isStrict = process.env.VXS_BARS !== undefined;
+const isStrict = process.env.VXS_THRESHOLDS !== undefined;
 const repeats = isStrict ? 100 : 3;
 let daemon;
 let server;

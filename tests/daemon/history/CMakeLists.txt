@@ -21,7 +21,7 @@ vxs_test(daemon_history_cost_test
   TIMEOUT 300)
 add_dependencies(daemon_history_cost_test vxenstored slow_disk)
 
-# VXS_BARS=1 enforces the latency threshold. Otherwise, a change only has to appear eventually.
+# VXS_THRESHOLDS=1 enforces the latency threshold. Otherwise, a change only has to appear eventually.
 vxs_test(daemon_history_visible_test
   SOURCES visible_test.cc
   LINK vxs_history_reader vxs_test_support

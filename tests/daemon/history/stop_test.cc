@@ -29,7 +29,7 @@ using support::VxenstoredProcess;
 using support::WireClient;
 using support::zstrings;
 
-bool measures() { return std::getenv("VXS_BARS") != nullptr; }
+bool measures() { return std::getenv("VXS_THRESHOLDS") != nullptr; }
 
 // Sends writes as fast as the daemon replies, until the daemon exits or stop() is called.
 class Flood {

@@ -145,7 +145,7 @@ TEST(Visible, UnderOneSecondAt5000CommitsPerSecond) {
               static_cast<long>(times[times.size() / 2].count()), times.size(),
               static_cast<long>(times.back().count()));
   if (!kMeasures) return;
-  const bool bars = std::getenv("VXS_BARS") != nullptr;
+  const bool bars = std::getenv("VXS_THRESHOLDS") != nullptr;
   EXPECT_LE(times.back(), bars ? kBar : support::kPatience);
   if (!bars) return;
   EXPECT_GE(rate, 0.95 * 1000 * kCommitsPerMs) << "the load was below the target rate";

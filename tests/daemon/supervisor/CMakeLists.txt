@@ -16,7 +16,7 @@ add_dependencies(supervisor_test fake_daemon fakexen vxenstored vxenstored-super
 # Tests killing, stopping and adopting real daemons and supervisors on a simulated Linux 4.19, the
 # kernel of XCP-ng 8.3.
 add_test(NAME supervisor_old_kernel COMMAND old_kernel $<TARGET_FILE:supervisor_test>
-  --gtest_filter=Supervisor.KeepsConnections*:Supervisor.PassesSignalsOn:Supervisor.KillsADaemon*:SupervisorDeath.TheDaemon*:GuestsUnderSystemd.Nobody*:RealDaemonUnderSystemd.Clients*)
+  --gtest_filter=Supervisor.KeepsConnections*:Supervisor.ForwardsSignals:Supervisor.KillsDaemon*:SupervisorCrash.DaemonRespawns*:GuestsUnderSystemd.ServiceRestart*:RealDaemonUnderSystemd.Clients*)
 set_tests_properties(supervisor_old_kernel PROPERTIES TIMEOUT 600
   ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR};VXS_SOURCE_DIR=${CMAKE_SOURCE_DIR}")
 add_dependencies(supervisor_test old_kernel)
