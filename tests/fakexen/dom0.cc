@@ -1,5 +1,5 @@
-// What dom0's other programs ask of Xen when the host starts: xen-init-dom0 and xenconsoled. No
-// guest's console is mapped.
+// Stubs for the Xen library calls that xen-init-dom0 and xenconsoled make at boot. Mapping a
+// guest's console page always fails.
 extern "C" {
 #include <xenctrl.h>
 #include <xenforeignmemory.h>

@@ -18,7 +18,7 @@ struct Range {
 };
 
 [[noreturn]] void refuse(std::string_view text) {
-  std::fprintf(stderr, "fakexen: FAKEXEN_DOMAINS: cannot read '%.*s'\n",
+  std::fprintf(stderr, "fakexen: invalid domid or range '%.*s' in FAKEXEN_DOMAINS\n",
                static_cast<int>(text.size()), text.data());
   std::_Exit(2);
 }

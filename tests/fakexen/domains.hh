@@ -1,5 +1,5 @@
-// The domains the fake hypervisor tells of: those of the machine, and bare domids that exist
-// without ring or event channel, for tests that need every domid known.
+// The list of domains that the fake hypervisor reports. It contains the machine's domains and, for
+// tests that only need certain domids to exist, bare domids that have no ring or event channel.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +9,12 @@
 
 namespace vxs::fakexen {
 
-// The known domain with the smallest domid that is not below `first`, nothing if there is none.
-// Bare domids are listed in FAKEXEN_DOMAINS ("1,2,5-9"), which is read once, at the first call; the
-// machine's own domains go before them. An unreadable list ends the process with a message on
-// stderr: it can only be a mistake in a test. Domain 0 always exists.
+// Returns the domain with the smallest domid >= `first`, or nullopt if there is none. Dom0 always
+// exists.
+//
+// Bare domids are listed in FAKEXEN_DOMAINS (for example "1,2,5-9"), which is read on the first
+// call. A domain of the machine takes precedence over a bare domid with the same number. An invalid
+// list is a bug in the test, so it terminates the process with a message on stderr.
 std::optional<Domain> next_domain(uint32_t first);
 
 }  // namespace vxs::fakexen

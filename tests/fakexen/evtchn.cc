@@ -1,4 +1,4 @@
-// libxenevtchn over the fake machine.
+// Implements libxenevtchn on top of the fake machine.
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -11,7 +11,7 @@ extern "C" {
 #include <xenevtchn.h>
 }
 
-// The library's own opaque type: one open of the event-channel device.
+// libxenevtchn's opaque handle type. It represents one open instance of the event channel device.
 struct xenevtchn_handle {
   vxs::fakexen::Machine& machine;
   int fd;
@@ -24,7 +24,7 @@ using vxs::fakexen::the_domid;
 using vxs::fakexen::the_machine;
 using vxs::fakexen::to_c;
 
-// Owns `fd` from here on. The C interface hands the handle to the caller until xenevtchn_close.
+// Creates a handle that takes ownership of `fd`. The caller releases it with xenevtchn_close().
 xenevtchn_handle* adopt(int fd) {
   const auto number = the_machine()->handle_of(fd);
   if (!number) {
@@ -92,7 +92,7 @@ int xenevtchn_unmask(xenevtchn_handle* handle, evtchn_port_t port) {
   return 0;
 }
 
-// Blocks, as the real one does, unless the caller made the descriptor non-blocking.
+// Like the real function, this blocks unless the caller has made the descriptor non-blocking.
 xenevtchn_port_or_error_t xenevtchn_pending(xenevtchn_handle* handle) {
   evtchn_port_t port = 0;
   const ssize_t got = read(handle->fd, &port, sizeof(port));

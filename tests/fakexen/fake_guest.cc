@@ -1,5 +1,6 @@
-// fake-guest: a guest of the fake machine as a process of its own. Exit status 0: it did what it
-// was to do; 1: the daemon did not do its part; 2: bad options. Prints one line at the end.
+// fake-guest: runs one guest of the fake machine in a separate process and prints a one-line
+// summary. The exit status is 0 on success, 1 if the daemon replied incorrectly or not at all, and
+// 2 for a usage error.
 #include <CLI/CLI.hpp>
 #include <chrono>
 #include <csignal>
@@ -28,7 +29,7 @@ struct Options {
 const std::map<std::string, Abuse> kAbuse{{"indices", Abuse::kIndices},
                                           {"overlong", Abuse::kOverlong},
                                           {"noise", Abuse::kNoise},
-                                          {"deaf", Abuse::kDeaf}};
+                                          {"no-read", Abuse::kDeaf}};
 
 steady_clock::time_point end_of(const Options& options) {
   return steady_clock::now() + std::chrono::duration_cast<steady_clock::duration>(
@@ -42,7 +43,8 @@ void be_busy(support::FakeGuest& guest, const Options& options) {
   std::cout << "requests " << busy.requests() << "\n";
 }
 
-// Until the time is up, or so many bytes were written if that is asked for.
+// Attacks the ring until --seconds have elapsed or, if --bytes is set, until that many bytes have
+// been written.
 void be_hostile(support::FakeGuest& guest, const Options& options, Abuse kind) {
   constexpr std::chrono::milliseconds kPatience{20};
   std::mt19937_64 random(options.seed);
@@ -58,14 +60,14 @@ void be_hostile(support::FakeGuest& guest, const Options& options, Abuse kind) {
     if (kind != Abuse::kDeaf && (stuck || random() % 8 == 0)) {
       if (reconnect(guest, kPatience)) ++reconnects;
     } else if (written == 0) {
-      guest.becomes(support::GuestPage::kError, 1, kPatience);  // only to wait
+      guest.becomes(support::GuestPage::kError, 1, kPatience);  // used only as a delay
     }
   }
-  std::cout << "acts " << acts << " bytes " << bytes << " reconnects " << reconnects << "\n";
+  std::cout << "attacks " << acts << " bytes " << bytes << " reconnects " << reconnects << "\n";
 }
 
 int run(const Options& options) {
-  std::signal(SIGPIPE, SIG_IGN);  // the daemon may die at any moment
+  std::signal(SIGPIPE, SIG_IGN);  // the daemon may be killed at any time
   try {
     Machine machine(options.machine);
     support::FakeGuest guest(machine, options.domid);
@@ -87,14 +89,15 @@ int run(const Options& options) {
 
 int main(int argc, char** argv) {
   vxs::fakexen::Options options;
-  CLI::App app("A guest of the fake machine that works, or does what a malicious one may try");
-  app.add_option("--machine", options.machine, "the machine's directory (FAKEXEN_DIR)")->required();
-  app.add_option("--domid", options.domid, "the domain, which exists; introduced by others")
+  CLI::App app("Run a well-behaved or malicious guest on the fake machine");
+  app.add_option("--machine", options.machine, "Directory of the machine (FAKEXEN_DIR)")
+      ->required();
+  app.add_option("--domid", options.domid, "ID of an existing, already introduced domain")
       ->required();
   app.add_option("--mode", options.mode)
-      ->check(CLI::IsMember({"busy", "indices", "overlong", "noise", "deaf"}));
-  app.add_option("--seconds", options.seconds, "how long")->check(CLI::PositiveNumber);
-  app.add_option("--bytes", options.bytes, "hostile: stop when so many bytes were written");
+      ->check(CLI::IsMember({"busy", "indices", "overlong", "noise", "no-read"}));
+  app.add_option("--seconds", options.seconds, "Duration of the run")->check(CLI::PositiveNumber);
+  app.add_option("--bytes", options.bytes, "In a hostile mode, stop after writing this many bytes");
   app.add_option("--seed", options.seed);
   try {
     app.parse(argc, argv);

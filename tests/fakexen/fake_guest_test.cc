@@ -1,5 +1,5 @@
-// The program fake-guest, on the packaged C daemon: guests in processes of their own work and are
-// served while others abuse their rings.
+// Tests the fake-guest program against C xenstored. Well-behaved guests in separate processes must
+// be served while other guests abuse their rings.
 #include <gtest/gtest.h>
 #include <sys/wait.h>
 
@@ -25,7 +25,7 @@ class FakeGuestProgram : public ::testing::Test {
  protected:
   void SetUp() override { daemon_.emplace(StockDaemon::start_c(dir_.path(), "", machine_.dir())); }
 
-  // A domain with a home, introduced, and its program.
+  // Creates a domain and its domain path, introduces it, and starts fake-guest for it.
   ChildProcess guest(uint32_t domid, const std::string& mode, const std::string& seconds) {
     machine_.create_domain(domid);
     WireClient dom0(daemon_->socket_path());
@@ -62,7 +62,7 @@ class FakeGuestProgram : public ::testing::Test {
   std::optional<StockDaemon> daemon_;
 };
 
-TEST_F(FakeGuestProgram, BusyGuestsInProcessesOfTheirOwnAreAnsweredRightly) {
+TEST_F(FakeGuestProgram, BusyGuestProcessesReceiveCorrectReplies) {
   std::vector<ChildProcess> guests;
   for (uint32_t domid = 1; domid <= 3; ++domid) guests.push_back(guest(domid, "busy", "0.5"));
   for (uint32_t domid = 1; domid <= 3; ++domid) {
@@ -71,10 +71,10 @@ TEST_F(FakeGuestProgram, BusyGuestsInProcessesOfTheirOwnAreAnsweredRightly) {
   }
 }
 
-TEST_F(FakeGuestProgram, HostileGuestsDoNotKeepOthersFromBeingServed) {
+TEST_F(FakeGuestProgram, HostileGuestsDoNotBlockOtherClients) {
   std::vector<ChildProcess> hostile;
   uint32_t domid = 1;
-  for (const char* mode : {"indices", "overlong", "noise", "deaf"}) {
+  for (const char* mode : {"indices", "overlong", "noise", "no-read"}) {
     hostile.push_back(guest(domid++, mode, "0.5"));
   }
   ChildProcess busy = guest(domid, "busy", "0.5");
@@ -83,16 +83,16 @@ TEST_F(FakeGuestProgram, HostileGuestsDoNotKeepOthersFromBeingServed) {
   EXPECT_FALSE(WireClient(daemon_->socket_path()).call(kRead, zstrings({"/"})).is_error());
 }
 
-TEST_F(FakeGuestProgram, ABusyGuestFailsWhenItsDaemonDies) {
+TEST_F(FakeGuestProgram, BusyGuestFailsWhenDaemonIsKilled) {
   ChildProcess busy = guest(1, "busy", "60");
   daemon_->process().kill9();
-  machine_.destroy(1);  // or it would wait ten seconds for its answer
+  machine_.destroy(1);  // otherwise the guest would wait 10 s for its reply
   const auto status = busy.wait(std::chrono::seconds(30));
   ASSERT_TRUE(status);
   EXPECT_EQ(WEXITSTATUS(*status), 1) << said(1);
 }
 
-TEST_F(FakeGuestProgram, AKilledGuestLeavesTheMachineUsable) {
+TEST_F(FakeGuestProgram, MachineRemainsUsableAfterGuestIsKilled) {
   for (uint32_t domid = 1; domid <= 5; ++domid) {
     ChildProcess busy = guest(domid, "busy", "60");
     std::this_thread::sleep_for(std::chrono::milliseconds(20));

@@ -1,4 +1,5 @@
-// libxengnttab over the fake machine: grant 1 of a domain is its ring page.
+// Implements libxengnttab on top of the fake machine. The only grant is reference 1, which is the
+// domain's ring page.
 #include <cerrno>
 #include <map>
 #include <memory>
@@ -16,14 +17,14 @@ constexpr uint32_t kXenstoreGrant = 1;  // GNTTAB_RESERVED_XENSTORE
 
 struct xengntdev_handle {
   std::mutex mutex;
-  std::map<void*, uint32_t> pages;  // and whose they are
+  std::map<void*, uint32_t> pages;  // mapped address -> domid
 };
 
 namespace {
 
 using vxs::fakexen::the_machine;
 
-// Whether another mapping of the domain's page is left.
+// Returns whether `handle` has a mapping of the domain's page.
 bool maps(const xengnttab_handle& handle, uint32_t domid) {
   for (const auto& [page, owner] : handle.pages) {
     if (owner == domid) return true;
@@ -45,7 +46,7 @@ xengnttab_handle* xengnttab_open(xentoollog_logger*, unsigned) {
 
 int xengnttab_close(xengnttab_handle* handle) {
   const std::unique_ptr<xengnttab_handle> owned(handle);
-  return 0;  // the mappings stay, as the device's do
+  return 0;  // as with the real device, existing mappings remain valid
 }
 
 int xengnttab_set_max_grants(xengnttab_handle*, uint32_t) { return 0; }

@@ -21,7 +21,7 @@ size_t any_indices(GuestPage& page, std::mt19937_64& random) {
                                 GuestPage::kRspProd};
   const unsigned count = 1 + static_cast<unsigned>(random() % kIndices.size());
   for (unsigned i = 0; i < count; ++i) {
-    // Often close to what is there, where off-by-one errors live.
+    // Half of the values are close to the current index, to provoke off-by-one errors.
     const GuestPage::Field field = kIndices[random() % kIndices.size()];
     const auto far = static_cast<uint32_t>(random());
     const auto near = page.get(field) + static_cast<uint32_t>(random() % 2051) - 1025;
@@ -59,7 +59,7 @@ Frame BusyGuest::call(uint32_t type, const std::string& payload, uint32_t tx_id)
 }
 
 void BusyGuest::expect_ok(const Frame& reply, const char* what) {
-  if (reply.is_error()) throw WireError(std::string(what) + " answered " + reply.error());
+  if (reply.is_error()) throw WireError(std::string(what) + " failed with " + reply.error());
 }
 
 void BusyGuest::check(const std::string& key) {
@@ -67,7 +67,7 @@ void BusyGuest::check(const std::string& key) {
   const auto known = nodes_.find(key);
   const bool right = known == nodes_.end() ? reply.error() == "ENOENT"
                                            : !reply.is_error() && reply.payload == known->second;
-  if (!right) throw WireError(key + " reads as " + reply.payload);
+  if (!right) throw WireError(key + " has an unexpected value: " + reply.payload);
 }
 
 void BusyGuest::watch() {
@@ -81,7 +81,7 @@ void BusyGuest::watch() {
   for (const auto& event : guest_.drain()) {
     came = came || (event.path == where && event.token == token);
   }
-  if (!came) throw WireError("no event for " + where);
+  if (!came) throw WireError("no watch event for " + where);
   expect_ok(call(support::kUnwatch, zstrings({where, token})), "UNWATCH");
 }
 
@@ -97,7 +97,7 @@ void BusyGuest::transaction() {
   }
   const bool commit = below(4) != 0;
   const Frame end = call(support::kTransactionEnd, zstrings({commit ? "T" : "F"}), id);
-  if (end.error() == "EAGAIN") return;  // somebody changed what lies above
+  if (end.error() == "EAGAIN") return;  // another client changed an ancestor node
   expect_ok(end, "TRANSACTION_END");
   if (commit) written.merge(nodes_);
   if (commit) nodes_ = std::move(written);
@@ -128,7 +128,7 @@ size_t abuse(FakeGuest& guest, Abuse kind, std::mt19937_64& random) {
   GuestPage& page = guest.page();
   if (kind == Abuse::kDeaf || kind == Abuse::kOverlong) {
     const uint32_t waiting = page.get(GuestPage::kReqProd) - page.get(GuestPage::kReqCons);
-    if (waiting > support::kRingSize) return 0;  // an earlier act broke the ring
+    if (waiting > support::kRingSize) return 0;  // an earlier attack corrupted the indices
     return kind == Abuse::kDeaf ? deaf(guest, random) : guest.send_some(encode(overlong(random)));
   }
   const size_t bytes = kind == Abuse::kIndices ? any_indices(page, random) : noise(page, random);

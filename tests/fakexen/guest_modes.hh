@@ -1,5 +1,5 @@
-// What a guest does with itself: honest work that is checked, and the abuse a malicious one may
-// try. For tests in one process and for the program fake-guest.
+// Guest workloads: a well-behaved guest that verifies its replies, and the attacks of a malicious
+// guest. Tests use them in-process or through the fake-guest program.
 #pragma once
 
 #include <cstdint>
@@ -11,15 +11,17 @@
 
 namespace vxs::fakexen {
 
-// A guest at work in its home (relative paths): writes, reads, watches, transactions, removals.
-// Nobody else may write there: each answer and each awaited event is held against what it wrote.
+// A well-behaved guest that issues random writes, reads, watches, transactions and removals under
+// its domain path, using relative paths. It checks every reply and expected watch event against its
+// own writes, so no other client may write to its nodes. `guest` must outlive this object.
 class BusyGuest {
  public:
   BusyGuest(support::FakeGuest& guest, uint64_t seed) : guest_(guest), random_(seed) {}
 
-  // One piece of work of one to ten requests. Throws support::WireError, also for a wrong answer.
+  // Performs one random operation, which takes one to ten requests. Throws support::WireError on a
+  // communication failure or an incorrect reply.
   void work();
-  // Requests answered so far.
+  // Returns the number of requests issued so far.
   [[nodiscard]] uint64_t requests() const { return requests_; }
 
  private:
@@ -39,17 +41,18 @@ class BusyGuest {
 };
 
 enum class Abuse {
-  kIndices,   // any value in any index
-  kOverlong,  // a header that announces more than a message may have
-  kNoise,     // random bytes all over the page
-  kDeaf,      // requests with large replies and watches, and nothing is ever read
+  kIndices,   // sets ring indices to arbitrary values
+  kOverlong,  // sends a header whose length exceeds the maximum payload size
+  kNoise,     // writes random bytes throughout the page
+  kDeaf,      // sets watches and requests large replies, but never reads the response ring
 };
 
-// One act of abuse, with an event. The bytes written into the page.
+// Performs one attack and signals the event channel. Returns the number of bytes written to the
+// ring page.
 size_t abuse(support::FakeGuest& guest, Abuse kind, std::mt19937_64& random);
 
-// Asks for a fresh ring by the handshake (A20) where the daemon offers it; false if it did not come
-// within `timeout`.
+// Resets the ring with the reconnection handshake (A20). Returns false if the daemon does not
+// advertise the feature or does not complete the handshake within `timeout`.
 bool reconnect(support::FakeGuest& guest, std::chrono::milliseconds timeout);
 
 }  // namespace vxs::fakexen

@@ -1,5 +1,5 @@
-// oxenstored insists on raising its descriptor limit to the kernel's maximum,
-// which a container forbids; it is given what the container allows instead.
+// oxenstored raises its file descriptor limit to the kernel's maximum, which is not permitted in a
+// container. This wrapper clamps the requested limit to the current hard limit.
 #include <dlfcn.h>
 #include <sys/resource.h>
 

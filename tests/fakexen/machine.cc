@@ -34,7 +34,7 @@ void initialise_mutex(pthread_mutex_t& mutex) {
   pthread_mutexattr_destroy(&attributes);
 }
 
-// One that ended and was not waited for maps nothing any more.
+// Returns whether the process is running. A zombie does not count, because it has no mappings.
 bool process_lives(int32_t pid) {
   if (kill(pid, 0) != 0 && errno == ESRCH) return false;
   const int fd = open(("/proc/" + std::to_string(pid) + "/stat").c_str(), O_RDONLY | O_CLOEXEC);
@@ -42,7 +42,7 @@ bool process_lives(int32_t pid) {
   char text[256] = {};
   const ssize_t got = read(fd, text, sizeof text - 1);
   close(fd);
-  // "pid (name) state …"
+  // The format is "pid (name) state ...".
   const char* name_end = got <= 0 ? nullptr : strrchr(text, ')');
   return name_end == nullptr ||
          (strncmp(name_end, ") Z", 3) != 0 && strncmp(name_end, ") X", 3) != 0);

@@ -1,11 +1,12 @@
-// The fake machine: domains, event channels and ring pages as Xen has them, shared by every process
-// that opens the same directory: the daemon under test (through the preloaded library), guests, the
-// test. Safe for several threads and processes, and for the death of any of them at any moment.
+// The fake machine: a model of Xen's domains, event channels and ring pages. Its state is shared by
+// all processes that open the same directory: the daemon under test (through the preloaded
+// library), the guests and the test itself. It is safe to use from multiple threads and processes,
+// and any of these processes may be killed at any time.
 //
-// What dies with a process: an event-channel handle lives as long as somebody has its descriptor
-// open (also across fork, exec and descriptor passing), a mapping of a page as long as the process.
-// Ports of a dead handle close at the next call that cares: the guest's end then waits for a
-// connection again, as in Xen.
+// An event channel handle stays open as long as any process holds its descriptor, including across
+// fork, exec and descriptor passing. A page mapping ends when its process exits. The ports of a
+// closed handle are closed lazily, by the next call that depends on their state. As in Xen, the
+// guest's end then becomes unbound again.
 #pragma once
 
 #include <chrono>
@@ -24,18 +25,20 @@ namespace vxs::fakexen {
 
 using Port = uint32_t;
 using Uuid = std::array<uint8_t, 16>;
-/// Errors are errno values.
+/// The error is an errno value.
 template <class T>
 using Result = tl::expected<T, int>;
 
 constexpr uint32_t kVirqDomExc = 3;
-/// dom0's kernel end of its own ring, the content of xsd_port.
+/// The dom0 kernel's port for its own ring, as reported by /proc/xen/xsd_port.
 constexpr Port kDom0StorePort = 1;
-/// Where a toolstack would say the ring page is; the foreign mapping of any other frame fails.
+/// The frame number of every guest's ring page. A foreign mapping of any other frame fails.
 constexpr uint64_t kStoreGfn = 0xFEFFC;
 
+/// A snapshot of a domain's state.
 struct Domain {
   uint32_t domid;
+  /// Unique among all domains that this machine has created, even if a domid is reused.
   uint32_t life;
   Uuid handle;
   bool shutdown;
@@ -44,6 +47,7 @@ struct Domain {
   Port store_port;
 };
 
+/// A snapshot of a port's state. See PortState for the fields.
 struct PortStatus {
   PortKind kind;
   uint32_t remote_domid;
@@ -56,99 +60,111 @@ struct PortStatus {
 
 class Machine {
  public:
-  /// Makes the machine with dom0 alone if the directory has none. Throws std::system_error.
+  /// Opens the machine in `directory`. If there is none, creates one that contains only dom0.
+  /// Throws std::system_error.
   explicit Machine(const std::string& directory);
   ~Machine();
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
 
-  // --- domains (the toolstack's view) --------------------------------------------
-  /// A fresh page of zeros, and a port that waits for dom0 to connect. EINVAL for a reserved domid,
-  /// EEXIST if it is taken, also by one that is dying; ENOSPC.
+  // --- Domains, as seen by the toolstack ---
+  /// Creates a domain with a zeroed ring page and an unbound store port. Fails with EINVAL for a
+  /// reserved domid, EEXIST if the domid is in use (even by a dying domain), and ENOSPC if the
+  /// domain table is full.
   Result<Domain> create_domain(uint32_t domid, const Uuid& handle, bool has_ring = true);
-  /// As a SCHEDOP_shutdown of the guest; raises VIRQ_DOM_EXC. A domain that is already shut down
-  /// keeps its reason. ESRCH.
+  /// Simulates the guest calling SCHEDOP_shutdown, and raises VIRQ_DOM_EXC. A domain that is
+  /// already shut down keeps its original reason. Fails with ESRCH.
   Result<void> shutdown(uint32_t domid, uint32_t reason);
-  /// As XEN_DOMCTL_setdomainhandle: raises no VIRQ, and leaves pages and ports alone. ESRCH.
+  /// Like XEN_DOMCTL_setdomainhandle: raises no VIRQ and affects no pages or ports. Fails with
+  /// ESRCH.
   Result<void> set_handle(uint32_t domid, const Uuid& handle);
-  /// As XEN_DOMCTL_resumedomain: runs on. ESRCH.
+  /// Like XEN_DOMCTL_resumedomain: clears the shutdown state. Fails with ESRCH.
   Result<void> resume(uint32_t domid);
-  /// All of them at one moment: their ports close, they are dying; VIRQ_DOM_EXC is raised. Each is
-  /// gone, with another VIRQ, once nobody maps its page any more. ESRCH if one does not exist; the
-  /// others are destroyed.
+  /// Atomically marks the domains as dying and closes their ports, then raises VIRQ_DOM_EXC. Each
+  /// domain disappears, raising the VIRQ again, once no process maps its page. Fails with ESRCH if
+  /// one of them does not exist, but still destroys the others.
   Result<void> destroy(std::span<const uint32_t> domids);
-  /// As XEN_DOMCTL_soft_reset: closes all ports, allocates none, and ends the shutdown. The page
-  /// and the domid stay. ESRCH; EINVAL unless the domain is shut down.
+  /// Like XEN_DOMCTL_soft_reset: closes all ports without allocating new ones, and clears the
+  /// shutdown state. The page and the domid are preserved. Fails with ESRCH, or with EINVAL if the
+  /// domain is not shut down.
   Result<void> soft_reset(uint32_t domid);
-  /// As EVTCHNOP_reset: closes all ports. ESRCH.
+  /// Like EVTCHNOP_reset: closes all ports. Fails with ESRCH.
   Result<void> reset_ports(uint32_t domid);
-  /// Allocates a new store port, as the toolstack does after a soft reset. ESRCH.
+  /// Allocates a new store port, as the toolstack does after a soft reset. Fails with ESRCH.
   Result<Port> alloc_store_port(uint32_t domid);
-  /// The guest closes its connected store port and binds a different port to the same remote end,
-  /// as Windows does. Returns the new store port. ESRCH, EINVAL, ENOSPC.
+  /// Simulates a guest that closes its connected store port and binds a different port to the same
+  /// remote end, as Windows does. Returns the new store port. Fails with ESRCH, EINVAL or ENOSPC.
   Result<Port> move_store_port(uint32_t domid);
-  /// The first domain whose domid is not below `first`; dying ones count.
+  /// Returns the domain with the smallest domid >= `first`, including dying domains.
   std::optional<Domain> next_domain(uint32_t first);
   std::optional<Domain> domain(uint32_t domid);
   void raise_virq(uint32_t virq);
-  /// The domain, which has just been made and not used, is where the Xenstore daemon runs, instead
-  /// of dom0: its store port, dom0's and those of domains made from now on wait for it. ESRCH.
+  /// Makes a newly created, unused domain the one that runs the Xenstore daemon instead of dom0. It
+  /// becomes the remote domain of its own store port, of dom0's, and of those of all domains
+  /// created afterwards. Fails with ESRCH.
   Result<void> make_store_domain(uint32_t domid);
-  /// Whether the program that bound it has yet to take or unmask it.
+  /// Returns whether the process that bound the VIRQ has yet to read or unmask an event.
   bool virq_waits(uint32_t virq);
 
-  // --- pages ---------------------------------------------------------------------
-  /// Maps grant 1 into this process; EINVAL as the grant device says where there is none. While a
-  /// `tracked` mapping lasts, the domain cannot go completely. dom0's page: domid 0.
+  // --- Ring pages ---
+  /// Maps the domain's ring page (grant reference 1) into this process; domid 0 selects dom0's
+  /// page. Like the grant device, fails with EINVAL if there is no such grant. A `tracked` mapping
+  /// keeps a dying domain from disappearing.
   Result<void*> map_page(uint32_t domid, bool tracked);
-  /// Grant 1 is another page from now on, of zeros; mappings of the one before stay. ESRCH.
+  /// Points grant 1 at a new, zeroed page. Existing mappings still refer to the old page. Fails
+  /// with ESRCH.
   Result<void> move_page(uint32_t domid);
-  /// Takes grant 1 back, or gives it again: map_page() fails meanwhile, mappings stay. ESRCH.
+  /// Revokes or restores grant 1. While it is revoked, map_page() fails but existing mappings
+  /// remain valid. Fails with ESRCH.
   Result<void> set_granted(uint32_t domid, bool granted);
-  /// Ends a mapping; `tracked_domid` names the domain it kept.
+  /// Unmaps a page. Pass `tracked_domid` to also release this process's hold on that domain.
   void unmap_page(void* page, std::optional<uint32_t> tracked_domid);
-  /// This process maps nothing: it just began, and whatever had its pid before the exec is gone.
+  /// Drops all tracked mappings of this process's pid. Call it at start-up, because exec keeps the
+  /// pid but removes the mappings.
   void forget_mappings();
-  /// A file that begins with the page of dom0 or of the store domain.
+  /// Opens a file that starts with the ring page of dom0 or the store domain, for use as
+  /// /proc/xen/xsd_kva. The caller owns the descriptor.
   [[nodiscard]] int open_own_page(uint32_t domid) const;
 
-  // --- event channels of a domain's kernel -----------------------------------------
+  // --- Event channels, as used by a domain's kernel ---
   Result<Port> alloc_unbound(uint32_t domid, uint32_t remote);
-  /// EVTCHNOP_send. ESRCH or EINVAL; nothing happens where the other end does not listen.
+  /// Like EVTCHNOP_send. Does nothing if the port is unbound. Fails with ESRCH or EINVAL.
   Result<void> send(uint32_t domid, Port port);
-  /// Whether an event came since the last call.
+  /// Returns whether an event has arrived since the last call.
   bool take_event(uint32_t domid, Port port);
-  /// Waits until the domain's doorbell is another than `seen`; the value now.
+  /// Waits until the domain's doorbell counter differs from `seen` or the timeout expires. Returns
+  /// the current value of the counter.
   uint32_t wait(uint32_t domid, uint32_t seen, std::chrono::milliseconds timeout);
   uint32_t doorbell(uint32_t domid);
-  /// As an event that nobody sent: ends a wait().
+  /// Wakes up wait() without making any port pending.
   void nudge(uint32_t domid);
-  /// EINVAL where there is no such port, ESRCH.
+  /// Fails with ESRCH, or with EINVAL if the port number is out of range.
   Result<PortStatus> port_status(uint32_t domid, Port port);
   Result<void> close_port(uint32_t domid, Port port);
 
-  // --- event channels of a program (the evtchn device) ------------------------------
-  /// A descriptor for a program in `domid`, readable when a port is pending, and blocking as the
-  /// device's is. ENFILE.
+  // --- Event channels, as used by a process through the evtchn device ---
+  /// Opens the device for a process that runs in `domid`. The caller owns the returned descriptor.
+  /// It is readable when a port is pending and, like the real device, blocking. Fails with ENFILE.
   Result<int> open_handle(bool close_on_exec, uint32_t domid = 0);
-  /// The handle a descriptor of open_handle() belongs to. EINVAL.
+  /// Returns the handle for a descriptor that open_handle() returned. Fails with EINVAL.
   Result<uint32_t> handle_of(int fd);
   Result<Port> bind_interdomain(uint32_t handle, uint32_t domid, Port remote);
-  /// EEXIST if somebody has it.
+  /// Fails with EEXIST if the VIRQ is already bound.
   Result<Port> bind_virq(uint32_t handle, uint32_t virq);
-  /// ENOTCONN if the handle does not have the port; the same for notify().
+  /// unbind() and notify() fail with ENOTCONN if the port was not bound through `handle`.
   Result<void> unbind(uint32_t handle, Port port);
   Result<void> notify(uint32_t handle, Port port);
   void unmask(uint32_t handle, Port port);
-  /// Closes the ports of handles whose descriptors are all closed, and lets domains go that only
-  /// dead processes mapped.
+  /// Closes the ports of handles that no longer have an open descriptor, and removes dying domains
+  /// that were mapped only by processes that have exited.
   void reap();
 
  private:
   class Lock;
-  /// What is to be done after the lock is free: no system call delays the others.
+  /// A notification to deliver after the lock is released, so that its system calls do not delay
+  /// other processes.
   struct Delivery {
-    uint32_t handle = 0;  // index + 1
+    uint32_t handle = 0;  // index + 1 in MachineState::handles; 0 for none
     uint32_t serial = 0;
     Port port = 0;
     DomainState* bell = nullptr;
@@ -157,7 +173,7 @@ class Machine {
   void initialise();
   void give_page(DomainState& domain);
   DomainState* find(uint32_t domid);
-  /// Where the program with this handle runs.
+  /// Returns the domain in which the process that opened `handle` runs.
   DomainState& home(uint32_t handle);
   std::span<PortState> ports(DomainState& domain);
   PortState* port_of(DomainState& domain, Port port);
@@ -171,10 +187,10 @@ class Machine {
   Delivery connect_kernel(DomainState& domain);
   bool alive(uint32_t handle);
   void reap_handles();
-  /// Whether a domain went.
+  /// Returns whether any domain was removed.
   bool reap_domains();
   bool let_go(DomainState& domain);
-  /// Whether the page is still mapped; forgets processes that ended.
+  /// Returns whether the domain's page is still mapped. Drops the mappings of exited processes.
   static bool is_mapped(DomainState& domain);
   std::string fifo_name(uint32_t serial) const;
 
@@ -187,7 +203,7 @@ class Machine {
     int fd;
   };
   std::mutex writers_mutex_;
-  std::map<uint32_t, Writer> writers_;  // by handle
+  std::map<uint32_t, Writer> writers_;  // indexed by handle
 };
 
 }  // namespace vxs::fakexen

@@ -1,4 +1,4 @@
-// The machine's one lock, of use in machine*.cc only.
+// The lock that protects all of MachineState. For use in machine*.cc only.
 #pragma once
 
 #include <cerrno>
@@ -7,8 +7,9 @@
 
 namespace vxs::fakexen {
 
-// A process that died with the lock left at most one domain or port half changed; each change is
-// written so that what is half done reads as closed, unbound or dying.
+// A scoped lock on the machine's robust mutex. A process that is killed while it holds the lock
+// leaves at most one domain or port partially updated. Updates are ordered so that a partial one
+// reads as closed, unbound or dying, so no recovery is needed.
 class Machine::Lock {
  public:
   explicit Lock(MachineState& state) : mutex_(&state.mutex) {

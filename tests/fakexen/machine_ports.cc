@@ -1,5 +1,5 @@
-// Event channels: Xen's rules for binding, masking and closing, and the evtchn device's for
-// reading.
+// The event channels of the fake machine. Binding, masking and closing follow Xen; reading events
+// follows Linux's evtchn device.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -17,7 +17,7 @@ std::span<PortState> Machine::ports(DomainState& domain) {
   return domain.ports;
 }
 
-// Nothing for a number out of range; 0 is never a port.
+// Returns nullptr if `port` is out of range. Port 0 is never valid.
 PortState* Machine::port_of(DomainState& domain, Port port) {
   const auto all = ports(domain);
   return port == 0 || port >= all.size() ? nullptr : &all[port];
@@ -37,8 +37,9 @@ Result<Port> Machine::free_port(DomainState& domain) {
   return port;
 }
 
-// An event for a port. The device reads it once and masks it; a second one while it is masked is
-// kept. A kernel's port only rings the doorbell.
+// Raises an event on a port. A port that is bound through the device is masked when its event is
+// queued, and a further event stays pending until the port is unmasked. A port that belongs to the
+// kernel is only marked pending, and the domain's doorbell is rung.
 Machine::Delivery Machine::signal(DomainState& domain, Port port) {
   PortState* state = port_of(domain, port);
   if (state == nullptr || state->kind == kClosed) return {};
@@ -76,7 +77,7 @@ bool Machine::virq_waits(uint32_t virq) {
   return state != nullptr && (state->pending != 0 || state->masked != 0);
 }
 
-// The other end of a closed channel waits for a new connection.
+// Closes a port. The remote end of an interdomain channel becomes unbound.
 void Machine::close_locked(DomainState& domain, Port port) {
   PortState* state = port_of(domain, port);
   if (state == nullptr || state->kind == kClosed) return;
@@ -136,7 +137,7 @@ bool Machine::take_event(uint32_t domid, Port port) {
   return true;
 }
 
-// Xen makes room for ports in buckets, as they are needed, and knows of none beyond.
+// Xen allocates ports in buckets on demand, and ports beyond the last bucket are invalid.
 Result<PortStatus> Machine::port_status(uint32_t domid, Port port) {
   constexpr uint32_t kBucket = 128;
   const Lock lock(*state_);
@@ -165,7 +166,7 @@ Result<void> Machine::close_port(uint32_t domid, Port port) {
   return {};
 }
 
-// --- the device ------------------------------------------------------------------
+// --- The evtchn device ---
 
 std::string Machine::fifo_name(uint32_t serial) const {
   return directory_ + "/evtchn." + std::to_string(serial);
@@ -176,7 +177,7 @@ DomainState& Machine::home(uint32_t handle) {
   return domain == nullptr ? state_->domains[0] : *domain;
 }
 
-// A fifo without a reader: every descriptor of the handle is closed.
+// A handle's FIFO has no reader once all descriptors of the handle are closed.
 bool Machine::alive(uint32_t handle) {
   const int fd = open(fifo_name(state_->handles[handle - 1].serial).c_str(),
                       O_WRONLY | O_NONBLOCK | O_CLOEXEC);
@@ -258,7 +259,7 @@ Result<Port> Machine::bind_interdomain(uint32_t handle, uint32_t domid, Port rem
     state.kind = kInterdomain;
     end->remote_port = local;
     end->kind = kInterdomain;
-    // Events sent while nobody listened are made up for.
+    // A new binding fires once, to cover events that were sent while the port was unbound.
     delivery = signal(own, local);
   }
   finish(delivery);
@@ -324,8 +325,8 @@ void Machine::unmask(uint32_t handle, Port port) {
   finish(delivery);
 }
 
-// Through a writer's descriptor of this process, opened once per handle. A reader that is gone
-// means nothing here: reap() finds it.
+// Writes the port number to the handle's FIFO. Each process opens the write end once per handle. A
+// missing reader is ignored here; reap() detects it later.
 void Machine::push(const Delivery& delivery) {
   const std::lock_guard guard(writers_mutex_);
   auto [place, fresh] = writers_.try_emplace(delivery.handle, Writer{0, -1});

@@ -1,5 +1,6 @@
-// The memory of the fake machine: what every process that takes part maps from the file
-// `machine` in FAKEXEN_DIR. Plain data of a fixed layout; used through machine.hh alone.
+// The shared memory of the fake machine. Every participating process maps it from the file
+// `machine` in FAKEXEN_DIR, so it is plain data with a fixed layout. Access it only through
+// machine.hh.
 #pragma once
 
 #include <pthread.h>
@@ -12,25 +13,25 @@
 namespace vxs::fakexen {
 
 constexpr uint32_t kFirstReservedDomid = 0x7FF0;
-constexpr uint32_t kSlots = 4096;       // domains at a time, dom0 included
-constexpr uint32_t kGuestPorts = 32;    // event channels of a guest
-constexpr uint32_t kDom0Ports = 16384;  // event channels of dom0
-constexpr uint32_t kHandles = 64;       // opens of the event-channel device at a time
+constexpr uint32_t kSlots = 4096;       // maximum number of domains, including dom0
+constexpr uint32_t kGuestPorts = 32;    // event channels per guest
+constexpr uint32_t kDom0Ports = 16384;  // event channels in dom0
+constexpr uint32_t kHandles = 64;       // maximum number of open event channel handles
 constexpr uint32_t kVirqs = 24;
-constexpr uint32_t kMappers = 4;         // processes that map one domain's page
-constexpr uint32_t kPages = 1U << 20;    // handed out one after the other, then from the start
-constexpr uint32_t kStorePage = kPages;  // not in `pages`: the file `store-page`
+constexpr uint32_t kMappers = 4;         // maximum number of processes that map one page
+constexpr uint32_t kPages = 1U << 20;    // pages are allocated sequentially and wrap around
+constexpr uint32_t kStorePage = kPages;  // stands for the file `store-page`
 constexpr size_t kPageSize = 4096;
 
-// As EVTCHNSTAT_* in xen/event_channel.h.
+// The values match EVTCHNSTAT_* in xen/event_channel.h.
 enum PortKind : uint32_t { kClosed = 0, kUnbound = 1, kInterdomain = 2, kVirq = 4 };
 
 struct PortState {
   uint32_t kind;
-  uint32_t remote_domid;  // of kUnbound and kInterdomain
-  uint32_t remote_port;   // of kInterdomain
-  uint32_t virq;          // of kVirq
-  uint32_t handle;        // index + 1 in `handles`; 0: the domain's kernel has it
+  uint32_t remote_domid;  // valid for kUnbound and kInterdomain
+  uint32_t remote_port;   // valid for kInterdomain
+  uint32_t virq;          // valid for kVirq
+  uint32_t handle;        // index + 1 in `handles`, or 0 if the kernel owns the port
   uint32_t pending;
   uint32_t masked;
 };
@@ -38,25 +39,25 @@ struct PortState {
 struct DomainState {
   uint32_t used;
   uint32_t domid;
-  uint32_t life;  // counts the domains this machine ever had; from 1
+  uint32_t life;  // creation order on this machine, starting at 1
   std::array<uint8_t, 16> handle;
   uint32_t shutdown;
   uint32_t reason;
   uint32_t dying;
-  uint32_t has_ring;                      // grant 1 is there
-  uint32_t page;                          // its place in the file `pages`, or kStorePage
-  uint32_t store_port;                    // the guest's port for Xenstore
-  std::array<int32_t, kMappers> mappers;  // pids that map its page; 0: free
-  std::atomic<uint32_t> doorbell;         // a futex: counts events to its kernel
+  uint32_t has_ring;                      // whether grant 1 exists
+  uint32_t page;                          // index in the file `pages`, or kStorePage
+  uint32_t store_port;                    // the guest's Xenstore port
+  std::array<int32_t, kMappers> mappers;  // pids that map the page; 0 marks a free entry
+  std::atomic<uint32_t> doorbell;         // futex that counts events sent to the kernel
   std::atomic<uint32_t> waiters;
-  std::array<PortState, kGuestPorts> ports;  // not of dom0
+  std::array<PortState, kGuestPorts> ports;  // unused for dom0; see `dom0_ports`
 };
 
 struct HandleState {
   uint32_t used;
-  uint32_t serial;  // names its fifo
-  uint64_t inode;   // of the fifo
-  uint32_t domid;   // in which the program runs
+  uint32_t serial;  // used in the name of the FIFO
+  uint64_t inode;   // inode of the FIFO
+  uint32_t domid;   // domain in which the process runs
 };
 
 struct MachineState {
@@ -64,17 +65,17 @@ struct MachineState {
   uint32_t lives;
   uint32_t serials;
   uint32_t next_page;
-  uint32_t slots_used;                                // slots from here on were never used
-  uint32_t highest_domid;                             // of all there ever were
-  uint32_t first_free_port;                           // of dom0: none below it is closed
-  uint32_t dom0_ports_used;                           // of dom0: ports from here on never were
-  uint32_t store_domid;                               // whom the domains' store ports wait for
-  std::array<uint32_t, kVirqs> virq_ports;            // the port bound to it; 0: none
-  std::array<uint32_t, kVirqs> virq_domids;           // whose port
-  std::array<uint32_t, kFirstReservedDomid> slot_of;  // slot + 1 of a domid; 0: none
+  uint32_t slots_used;                                // high-water mark of `domains`
+  uint32_t highest_domid;                             // highest domid ever created
+  uint32_t first_free_port;                           // dom0 has no free port below this
+  uint32_t dom0_ports_used;                           // high-water mark of `dom0_ports`
+  uint32_t store_domid;                               // remote domain of the store ports
+  std::array<uint32_t, kVirqs> virq_ports;            // port bound to each VIRQ, or 0
+  std::array<uint32_t, kVirqs> virq_domids;           // domain that owns that port
+  std::array<uint32_t, kFirstReservedDomid> slot_of;  // domid -> slot + 1, or 0 if unused
   std::array<HandleState, kHandles> handles;
   std::array<PortState, kDom0Ports> dom0_ports;
-  std::array<DomainState, kSlots> domains;  // [0] is dom0
+  std::array<DomainState, kSlots> domains;  // slot 0 is dom0
 };
 
 static_assert(std::atomic<uint32_t>::is_always_lock_free);

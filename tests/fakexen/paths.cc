@@ -1,5 +1,5 @@
-// File names of a Xen host, given to the daemons from memory or moved into
-// the private directory FAKEXEN_RUNDIR.
+// Interposes libc's file functions. Xen's files in /proc and /dev are emulated, and its directories
+// under /var are redirected to the private directory FAKEXEN_RUNDIR.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -38,7 +38,7 @@ constexpr Prefix kMoved[] = {
     {"/var/lib/xen", "/lib"},
 };
 
-// Where `path` really lies.
+// Returns `path` with any redirection applied.
 std::string moved(const char* path) {
   const std::string_view view(path);
   const char* rundir = std::getenv("FAKEXEN_RUNDIR");
@@ -57,7 +57,8 @@ Function* next(const char* name) {
   return reinterpret_cast<Function*>(dlsym(RTLD_NEXT, name));
 }
 
-// A memory file with `content`, at the start; -1 with errno on failure.
+// Returns a memfd that contains `content`, positioned at offset 0. Returns -1 and sets errno on
+// failure.
 int memory_file(const char* name, std::string_view content) {
   const int fd = memfd_create(name, 0);
   if (fd < 0) return -1;
@@ -68,8 +69,8 @@ int memory_file(const char* name, std::string_view content) {
   return fd;
 }
 
-// The descriptor for one of Xen's own files, -2 for every other path. Without a machine they are
-// what they are on this host.
+// Opens one of the emulated Xen files. Returns -2 if `path` is not one of them or there is no fake
+// machine, in which case the caller opens the real file.
 int open_xen_file(std::string_view path) {
   Machine* machine = the_machine();
   if (machine == nullptr) return -2;

@@ -8,7 +8,7 @@
 namespace vxs::fakexen {
 
 Machine* the_machine() {
-  // Never destroyed: the daemons' own exit handlers may still close ports.
+  // Deliberately leaked, because the daemons' exit handlers may still close ports.
   static Machine* const machine = []() -> Machine* {
     const char* directory = std::getenv("FAKEXEN_DIR");
     if (directory == nullptr) return nullptr;

@@ -1,4 +1,4 @@
-// The machine this process is preloaded into.
+// Process-wide state and helpers of the preloaded library.
 #pragma once
 
 #include <cerrno>
@@ -7,15 +7,16 @@
 
 namespace vxs::fakexen {
 
-// The machine in FAKEXEN_DIR, opened at the first call; null without the variable: no Xen here. A
-// directory that cannot be used ends the process with a message: it can only be a mistake in a
-// test.
+// Returns the machine in FAKEXEN_DIR, which is opened on the first call. Returns nullptr if the
+// variable is unset, which simulates a host without Xen. An unusable directory is a bug in the
+// test, so it terminates the process with a message.
 Machine* the_machine();
 
-// The domain this process runs in: FAKEXEN_DOMID, dom0 without it.
+// Returns the domain in which this process runs: FAKEXEN_DOMID, or 0 if that is unset.
 uint32_t the_domid();
 
-// What a C function returns for a result: 0, or -1 with errno set.
+// Converts a result to the C convention: 0 or the port on success, and -1 with errno set on
+// failure.
 inline int to_c(const Result<void>& result) {
   if (result) return 0;
   errno = result.error();

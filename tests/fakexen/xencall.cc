@@ -1,5 +1,6 @@
-// libxencall over the fake machine: Xen's side of the hypercalls that vxenstored makes itself.
-// Xen's own headers say what they look like, so that our idea of them is tested.
+// Implements libxencall on top of the fake machine, for the hypercalls that vxenstored issues
+// directly. The arguments are decoded with Xen's own headers, which tests vxenstored's definitions
+// of the same structures.
 extern "C" {
 #include <xenctrl.h>
 
@@ -16,14 +17,15 @@ extern "C" {
 #include "tests/fakexen/the_machine.hh"
 
 struct xencall_handle {
-  std::map<uintptr_t, size_t> buffers;  // address and length
+  std::map<uintptr_t, size_t> buffers;  // address -> length
 };
 
 namespace {
 
 constexpr size_t kPage = 4096;
 
-// FAKEXEN_SYSCTL has the version of the interface, such as 0x16; without it that of the headers.
+// Returns the sysctl interface version: FAKEXEN_SYSCTL (for example 0x16) if set, and otherwise
+// that of the installed headers.
 uint32_t sysctl_version() {
   const char* const version = std::getenv("FAKEXEN_SYSCTL");
   if (version == nullptr) return XEN_SYSCTL_INTERFACE_VERSION;
@@ -35,7 +37,8 @@ int fail(int error) {
   return -1;
 }
 
-// Xen reaches only memory that the library provided. With other memory a call fails now and then.
+// Returns whether the range lies within a buffer that libxencall allocated. On real Xen, hypercalls
+// that use any other memory fail intermittently.
 bool reaches(const xencall_handle& handle, uint64_t address, size_t size) {
   auto after = handle.buffers.upper_bound(address);
   if (after == handle.buffers.begin()) return false;
@@ -60,10 +63,11 @@ int list_domains(const xencall_handle& handle, xen_sysctl& call) {
   return 0;
 }
 
-// XEN_DOMCTL_get_domain_state, since Xen 4.21. The installed headers may be older.
+// XEN_DOMCTL_get_domain_state was added in Xen 4.21. It is defined here because the installed
+// headers may be older.
 constexpr uint32_t kGetDomainState = 90;
 struct DomainStateReply {
-  uint16_t state;  // 1: exists, 2: shut down, 8: dead
+  uint16_t state;  // bit mask: 1 = exists, 2 = shut down, 8 = dead
   uint16_t caps;
   uint32_t pad0;
   uint64_t unique_id;
@@ -79,7 +83,7 @@ int get_domain_state(xen_domctl& call) {
   std::memcpy(&reply, call.u.pad, sizeof reply);
   if (reply.pad0 != 0) return fail(EINVAL);
   reply.state = static_cast<uint16_t>(1 | (domain->shutdown ? 2 : 0) | (domain->dying ? 8 : 0));
-  // Xen's ids are pseudo-random and use all 64 bits.
+  // Xen's unique IDs are pseudo-random and use all 64 bits.
   reply.unique_id = ((uint64_t{domain->life} << 16 | domain->domid) + 1) * 0x9E3779B97F4A7C15;
   std::memcpy(call.u.pad, &reply, sizeof reply);
   return 0;

@@ -1,5 +1,5 @@
-// The part of libxenctrl that a Xenstore daemon needs: who exists, the state of an event channel,
-// and the foreign mapping oxenstored makes of a ring page.
+// The subset of libxenctrl that Xenstore daemons use: listing domains, querying the status of an
+// event channel, and the foreign mapping through which oxenstored accesses a ring page.
 extern "C" {
 #include <xenctrl.h>
 }
@@ -18,8 +18,8 @@ using vxs::fakexen::next_domain;
 using vxs::fakexen::the_domid;
 using vxs::fakexen::the_machine;
 
-// Calls fill(domain, slot) for up to `max` known domains from `first` on and returns how many there
-// were.
+// Calls fill(domain, slot) for up to `max` domains with a domid >= `first`. Returns the number of
+// slots filled.
 template <typename Info, typename Fill>
 int list_domains(uint32_t first, unsigned int max, Info* info, Fill fill) {
   unsigned int count = 0;
@@ -44,12 +44,12 @@ xc_interface* xc_interface_open(xentoollog_logger*, xentoollog_logger*, unsigned
 
 int xc_interface_close(xc_interface*) { return 0; }
 
-#if XEN_DOMCTL_INTERFACE_VERSION < 0x16  // until 4.17
+#if XEN_DOMCTL_INTERFACE_VERSION < 0x16  // Xen 4.17 and earlier
 int xc_domain_getinfo(xc_interface*, uint32_t first, unsigned int max, xc_dominfo_t* info) {
   const int count = list_domains(first, max, info, [](const Domain& domain, xc_dominfo_t& slot) {
     slot.domid = domain.domid;
     slot.dying = domain.dying ? 1 : 0;
-    // A crash is told apart from any other shutdown here, and not in the flags below.
+    // This call reports a crash separately from other shutdowns; xc_domain_getinfolist() does not.
     const bool crashed = domain.shutdown && domain.reason == SHUTDOWN_crash;
     slot.crashed = crashed ? 1 : 0;
     slot.shutdown = domain.shutdown && !crashed ? 1 : 0;
@@ -78,7 +78,7 @@ int xc_domain_getinfolist(xc_interface*, uint32_t first, unsigned int max, xc_do
   });
 }
 
-// Since 4.18 in the place of xc_domain_getinfo, so that 4.17's header has no declaration of it.
+// Replaces xc_domain_getinfo() in Xen 4.18 and later. The 4.17 headers do not declare it.
 int xc_domain_getinfo_single(xc_interface* handle, uint32_t domid, xc_domaininfo_t* info);
 int xc_domain_getinfo_single(xc_interface* handle, uint32_t domid, xc_domaininfo_t* info) {
   if (xc_domain_getinfolist(handle, domid, 1, info) == 1 && info->domain == domid) return 0;
@@ -109,8 +109,8 @@ int xc_evtchn_status(xc_interface*, xc_evtchn_status_t* status) {
   return 0;
 }
 
-// What oxenstored asks for at INTRODUCE, with the frame the request named. It unmaps with munmap,
-// so this mapping does not keep a dying domain.
+// oxenstored calls this on INTRODUCE, with the frame number from the request. It unmaps the page
+// with munmap(), so the mapping is not tracked and does not keep a dying domain alive.
 void* xc_map_foreign_range(xc_interface*, uint32_t domid, int size, int, unsigned long frame) {
   const bool ring = size == static_cast<int>(vxs::fakexen::kPageSize) &&
                     frame == vxs::fakexen::kStoreGfn && the_machine() != nullptr;

@@ -1,5 +1,5 @@
-// The script that sends a host's history to a Git server, with real daemons and stock git; and the
-// units of replication.
+// Tests vxenstored-archive, the script that pushes a host's history to a Git server, with real
+// daemons and stock git. Also verifies the systemd units for replication.
 #include <gmock/gmock.h>
 #include <unistd.h>
 
@@ -24,7 +24,7 @@ using testing::HasSubstr;
 
 class Archive : public testing::Test {
  protected:
-  // As the unit starts it.
+  // Runs the script for the host's own history, as the systemd unit does.
   Ended push(const VxenstoredProcess& host, const std::string& archive) {
     return run_program({"/usr/bin/env", "ARCHIVE=" + archive, "HISTORY=" + host.history_dir(),
                         required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
@@ -33,12 +33,12 @@ class Archive : public testing::Test {
     arguments.insert(arguments.begin(), {"/usr/bin/git", "--git-dir", repository});
     return run_program(arguments).out;
   }
-  // As a host that may serve a shared store does.
+  // Runs the script for the history of an HA store.
   Ended share(const std::string& history) {
     return run_program({"/usr/bin/env", "HA_ARCHIVE=" + url_, "HA_HISTORY=" + history,
                         required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   }
-  // Returns once history has it.
+  // Writes `value` to /a and waits until the change is in the history.
   static void change(const VxenstoredProcess& host, const std::string& value) {
     WireClient client(host.socket_path());
     ASSERT_EQ(write(client, "/a", value), "");
@@ -52,7 +52,7 @@ class Archive : public testing::Test {
   const std::string server_ = dir_.path() + "/server.git", url_ = "file://" + server_;
 };
 
-TEST_F(Archive, HasEachHistoryAndLosesNone) {
+TEST_F(Archive, PushesUnrelatedHistoryToNewBranch) {
   ASSERT_EQ(run_program({"/usr/bin/git", "init", "--quiet", "--bare", server_}).exit_code, 0);
   const VxenstoredProcess host, other;
   change(host, "one");
@@ -63,7 +63,8 @@ TEST_F(Archive, HasEachHistoryAndLosesNone) {
   EXPECT_EQ(git(server_, {"rev-parse", "main"}), ours);
   EXPECT_EQ(git(server_, {"fsck", "--strict"}), "");
 
-  // A host that was installed anew, or two with one URL: neither overwrites what is there.
+  // A reinstalled host, or a second host with the same URL, must not overwrite the existing
+  // history.
   change(other, "three");
   const Ended first = push(other, url_);
   EXPECT_EQ(first.exit_code, 0);
@@ -75,8 +76,8 @@ TEST_F(Archive, HasEachHistoryAndLosesNone) {
             git(other.history_dir(), {"rev-parse", "main"}));
 }
 
-// Two hosts served the store, and the second one had not heard of the first one's last commits.
-TEST_F(Archive, OfASharedStoreHasBothHistoriesAndGivesTheNewestToWhoDoesNotServe) {
+// Two hosts have served the store, and the second one never fetched the first one's last commits.
+TEST_F(Archive, HaArchiveKeepsBothHistoriesAndStandbyFetchesNewest) {
   ASSERT_EQ(run_program({"/usr/bin/git", "init", "--quiet", "--bare", server_}).exit_code, 0);
   const auto share = [&](const VxenstoredProcess& host) {
     return Archive::share(host.history_dir()).err;
@@ -96,13 +97,14 @@ TEST_F(Archive, OfASharedStoreHasBothHistoriesAndGivesTheNewestToWhoDoesNotServe
   EXPECT_EQ(git(server_, {"for-each-ref", "--format=%(objectname)", "refs/heads/main-*"}),
             newest(second));
 
-  // A daemon's own history is never changed, and what it had not sent goes first.
+  // The history of a running daemon is never modified, and unpushed commits are pushed before
+  // fetching.
   change(first, "four");
   const std::string last = newest(first);
   EXPECT_EQ(share(first), "");
   EXPECT_EQ(newest(first), last);
   first.kill9();
-  std::this_thread::sleep_for(std::chrono::seconds(1));  // a commit's time has seconds
+  std::this_thread::sleep_for(std::chrono::seconds(1));  // commit times have 1 s resolution
   change(second, "five");
   EXPECT_EQ(share(second), "");
   EXPECT_EQ(share(first), "");
@@ -110,7 +112,7 @@ TEST_F(Archive, OfASharedStoreHasBothHistoriesAndGivesTheNewestToWhoDoesNotServe
   EXPECT_EQ(git(server_, {"rev-parse", "main"}), last);
 }
 
-TEST_F(Archive, SaysWhatIsWrong) {
+TEST_F(Archive, ReportsConfigurationAndConnectionErrors) {
   const VxenstoredProcess host;
   change(host, "one");
   const auto fails = [&](const std::string& archive, int exit_code, const char* why) {
@@ -125,7 +127,7 @@ TEST_F(Archive, SaysWhatIsWrong) {
   fails(url_, 1, ("cannot list the refs of " + url_ + ": ").c_str());
 }
 
-TEST(ReplicationUnits, AreThoseOfSystemdAndOfOurPrograms) {
+TEST(ReplicationUnits, PassSystemdVerifyAndUseValidCommands) {
   const TempDir dir;
   std::vector<std::string> verify{"/usr/bin/systemd-analyze", "verify", "--man=no"};
   const std::regex command("ExecStart=/usr/sbin/(vxenstored-[a-z]+)( [a-z]+)?");
@@ -138,12 +140,12 @@ TEST(ReplicationUnits, AreThoseOfSystemdAndOfOurPrograms) {
       const Ended help = run_program({match[1], match[2].str().substr(1), "--help"});
       EXPECT_EQ(help.exit_code, 0) << help.err;
     }
-    // It looks for the programs.
+    // Replace the command, because systemd-analyze checks that the executable exists.
     std::ofstream(dir.path() + "/" + unit)
         << std::regex_replace(text, command, "ExecStart=/bin/true");
     verify.push_back(dir.path() + "/" + unit);
   }
-  if (access(verify[0].c_str(), X_OK) != 0) GTEST_SKIP() << "there is no systemd-analyze";
+  if (access(verify[0].c_str(), X_OK) != 0) GTEST_SKIP() << "systemd-analyze is not installed";
   const Ended verified = run_program(verify);
   EXPECT_EQ(verified.exit_code, 0) << verified.err;
   EXPECT_EQ(verified.err, "");

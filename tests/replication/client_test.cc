@@ -1,4 +1,4 @@
-// The client, against real etcd servers.
+// Tests the etcd client against real etcd servers.
 #include "replication/etcd/client.hh"
 
 #include <fmt/format.h>
@@ -24,7 +24,7 @@ Transaction put(const std::string& key, const std::string& value, std::int64_t g
   return {.guard = key, .guard_revision = guard, .removed = {}, .puts = {{key, value}}};
 }
 
-TEST(EtcdClient, ATransactionIsDoneOnlyIfNobodyChangedTheGuard) {
+TEST(EtcdClient, CommitsOnlyIfGuardIsUnchanged) {
   EtcdCluster cluster(1);
   const auto etcd = cluster.connect_patiently();
   const Committed first = etcd->commit(put("/a/k", "1", 0));
@@ -38,7 +38,7 @@ TEST(EtcdClient, ATransactionIsDoneOnlyIfNobodyChangedTheGuard) {
   EXPECT_EQ(etcd->commit(put("/a/k", "2", first.revision)).outcome, Outcome::kDone);
 }
 
-TEST(EtcdClient, ReadsInPagesOfOneRevisionAndRemovesByPrefix) {
+TEST(EtcdClient, PaginatesAtOneRevisionAndDeletesByPrefix) {
   EtcdCluster cluster(1);
   const auto etcd = cluster.connect_patiently();
   Transaction three{.guard = "/a/w", .guard_revision = 0, .removed = {}, .puts = {}};
@@ -68,7 +68,7 @@ TEST(EtcdClient, ReadsInPagesOfOneRevisionAndRemovesByPrefix) {
   EXPECT_THAT(page.error(), HasSubstr("compacted"));
 }
 
-TEST(EtcdClient, GoesOnWithOneMemberDeadAndAnotherOneBack) {
+TEST(EtcdClient, SurvivesKillAndRestartOfEachMember) {
   EtcdCluster cluster(3);
   const auto etcd = cluster.connect();
   tl::expected<replication::Page, std::string> page;
@@ -84,14 +84,14 @@ TEST(EtcdClient, GoesOnWithOneMemberDeadAndAnotherOneBack) {
   }
 }
 
-TEST(EtcdClient, DoesNotWaitForAMemberThatHangs) {
+TEST(EtcdClient, TimesOutWhenMembersHang) {
   EtcdCluster cluster(3);
   const auto etcd = cluster.connect();
   ASSERT_TRUE(support::eventually([&] { return etcd->read({.from = "k"}).has_value(); }));
   const auto member = [&](std::size_t at) -> auto& { return cluster.member(at); };
   member(0).signal(SIGSTOP);
   member(1).signal(SIGSTOP);
-  // A process does not stop at the very moment of the signal.
+  // SIGSTOP takes effect asynchronously.
   ASSERT_TRUE(support::eventually([&] { return !etcd->read({.from = "k"}).has_value(); }));
   const auto begin = std::chrono::steady_clock::now();
   const Committed lost = etcd->commit(put("k", "1", 0));
@@ -103,7 +103,7 @@ TEST(EtcdClient, DoesNotWaitForAMemberThatHangs) {
   EXPECT_TRUE(support::eventually([&] { return etcd->read({.from = "k"}).has_value(); }));
 }
 
-TEST(EtcdClient, SaysWhatIsWrongWithAnAddress) {
+TEST(EtcdClient, RejectsInvalidAddresses) {
   const auto why = [](const std::string& address) {
     const auto client =
         replication::connect({.members = {address}, .ca = {}, .cert = {}, .key = {}});
@@ -117,7 +117,7 @@ TEST(EtcdClient, SaysWhatIsWrongWithAnAddress) {
   EXPECT_THAT(why("https://"), HasSubstr("https://HOST:PORT"));
 }
 
-TEST(EtcdClient, ShowsItsCertificateAndChecksTheServers) {
+TEST(EtcdClient, AuthenticatesWithMutualTls) {
   const support::TempDir dir;
   const std::string make = fmt::format(
       "cd {} && openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -days 2 -subj "

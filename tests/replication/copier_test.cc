@@ -1,5 +1,6 @@
-// Copier and restore: whatever happens to the directory, what lies in etcd between two transactions
-// is a journal that has all records which the copier says it has.
+// Tests JournalMirror and JournalRestorer. However the journal directory changes, etcd must hold a
+// valid journal after every transaction, and that journal must contain all records that the mirror
+// reports as replicated.
 #include "replication/copy/copier.hh"
 
 #include <gmock/gmock.h>
@@ -23,7 +24,7 @@ constexpr const char* kPrefix = "/j/";
 
 class CopierTest : public testing::Test {
  protected:
-  // One transaction. False: there was nothing to do.
+  // Commits one batch. Returns false if there was nothing to upload.
   bool step() {
     const auto batch = copier_->next();
     EXPECT_TRUE(batch.has_value());
@@ -52,7 +53,7 @@ class CopierTest : public testing::Test {
     }
     EXPECT_TRUE(copier_->is_complete());
   }
-  // What a successor finds, in a directory of its own.
+  // Restores the journal into a separate directory, as a new leader would.
   replication::Restored restore() {
     Restore restore(env_, "/r", kPrefix);
     for (;;) {
@@ -72,7 +73,7 @@ class CopierTest : public testing::Test {
   std::optional<Copier> copier_{std::in_place, env_, "/d", kPrefix};
 };
 
-TEST_F(CopierTest, WhatIsRestoredIsWhatWasThere) {
+TEST_F(CopierTest, RestoredFilesMatchOriginals) {
   journal_.begin_segment(1, 11);
   for (Seq seq = 1; seq <= 100; ++seq) {
     journal_.append(seq, std::string(seq * 20, 'a'));
@@ -89,13 +90,13 @@ TEST_F(CopierTest, WhatIsRestoredIsWhatWasThere) {
             content("/d/" + store::checkpoint_name(50)));
 }
 
-TEST_F(CopierTest, ASegmentPreparedAheadIsNoPartOfTheCopy) {
+TEST_F(CopierTest, SkipsPreallocatedSegment) {
   journal_.begin_segment(1, 11);
   copy_all();
   EXPECT_TRUE(etcd_.keys().empty());
 }
 
-TEST_F(CopierTest, RecordsGoBeforeACheckpointThatIsNotComplete) {
+TEST_F(CopierTest, UploadsRecordsAheadOfIncompleteCheckpoint) {
   journal_.begin_segment(1, 11);
   journal_.append(1, "x");
   journal_.checkpoint(1, 5, std::string(1'000'000, 'c'));
@@ -105,13 +106,13 @@ TEST_F(CopierTest, RecordsGoBeforeACheckpointThatIsNotComplete) {
   journal_.append(2, "y");
   ASSERT_TRUE(step());
   EXPECT_EQ(copier_->seq(), 2u);
-  // Nobody takes half a checkpoint for one.
+  // The partially uploaded checkpoint must not be restored.
   EXPECT_EQ(restore().files, 1u);
   copy_all();
   EXPECT_EQ(restore().files, 2u);
 }
 
-TEST_F(CopierTest, ARecordThatTakesSeveralTransactionsCountsWithTheLast) {
+TEST_F(CopierTest, LargeRecordCountsOnlyWhenFullyUploaded) {
   journal_.begin_segment(1, 11);
   journal_.append(1, "x");
   journal_.append(2, std::string(1'000'000, 'y'));
@@ -119,7 +120,7 @@ TEST_F(CopierTest, ARecordThatTakesSeveralTransactionsCountsWithTheLast) {
   EXPECT_EQ(copier_->seq(), 1u);
   const auto restored = restore();
   EXPECT_EQ(restored.seq, 1u);
-  // The published length ends with the whole record.
+  // The published length ends at the last complete record.
   EXPECT_EQ(store::decode_published(restored_segment(1)),
             store::kSegmentHeaderBytes + store::frame_bytes(1));
   copy_all();
@@ -127,7 +128,7 @@ TEST_F(CopierTest, ARecordThatTakesSeveralTransactionsCountsWithTheLast) {
   EXPECT_EQ(restore().seq, 2u);
 }
 
-TEST_F(CopierTest, WhatTheDaemonRemovesGoesOnceItsCheckpointIsThere) {
+TEST_F(CopierTest, DeletesSegmentOnlyAfterCheckpointIsUploaded) {
   journal_.begin_segment(1, 11);
   journal_.append(1, std::string(100'000, 'x'));
   copy_all();
@@ -144,14 +145,14 @@ TEST_F(CopierTest, WhatTheDaemonRemovesGoesOnceItsCheckpointIsThere) {
   EXPECT_EQ(restore().files, 2u);
 }
 
-TEST_F(CopierTest, ACheckpointWrittenAgainDoesNotTakeTheFirstOneAway) {
+TEST_F(CopierTest, RewrittenCheckpointDoesNotReplaceCompleteUpload) {
   journal_.checkpoint(7, 5, std::string(100'000, 'c'));
   copy_all();
   EXPECT_EQ(copier_->seq(), 7u);
   journal_.checkpoint(7, 6, std::string(120'000, 'd'));
   EXPECT_FALSE(step());
   EXPECT_EQ(restore().seq, 7u);
-  // One that is not complete is of no use yet, and begins again.
+  // A partially uploaded checkpoint is not usable yet, so its upload restarts if it is rewritten.
   journal_.checkpoint(9, 1, std::string(200'000, 'e'));
   ASSERT_TRUE(step());
   journal_.checkpoint(9, 2, std::string(300'000, 'f'));
@@ -160,7 +161,7 @@ TEST_F(CopierTest, ACheckpointWrittenAgainDoesNotTakeTheFirstOneAway) {
   EXPECT_EQ(content("/r/" + store::checkpoint_name(9)), content("/d/" + store::checkpoint_name(9)));
 }
 
-TEST_F(CopierTest, AnotherCopierGoesOnWhereTheFirstOneWas) {
+TEST_F(CopierTest, NewMirrorResumesFromUploadedChunks) {
   journal_.begin_segment(1, 11);
   for (Seq seq = 1; seq <= 50; ++seq) {
     journal_.append(seq, std::string(5'000, 'a'));
@@ -174,7 +175,7 @@ TEST_F(CopierTest, AnotherCopierGoesOnWhereTheFirstOneWas) {
       etcd_.read({.from = kPrefix, .to = "/j0", .limit = 0, .revision = 0, .keys_only = true});
   ASSERT_TRUE(copier_->adopt(keys->keys).has_value());
   ASSERT_TRUE(step());
-  // The records were all there: only the last piece is sent again.
+  // All earlier records were already in etcd, so only the last chunk is resent.
   EXPECT_EQ(copier_->seq(), 51u);
   EXPECT_EQ(restore().seq, 51u);
   copy_all();
@@ -182,7 +183,7 @@ TEST_F(CopierTest, AnotherCopierGoesOnWhereTheFirstOneWas) {
   EXPECT_EQ(restore().files, 2u);
 }
 
-TEST_F(CopierTest, ForeignKeysAreAnErrorAndNotGuessedAt) {
+TEST_F(CopierTest, RestoreRejectsUnknownKeysAndMissingChunks) {
   etcd_.keys()["/j/segment-0000000001/x"] = {"/j/segment-0000000001/x", "v", 1};
   Restore restore(env_, "/r", kPrefix);
   EXPECT_FALSE(restore.take(*etcd_.read(restore.next())).has_value());
@@ -196,9 +197,10 @@ TEST_F(CopierTest, ForeignKeysAreAnErrorAndNotGuessedAt) {
             "cannot restore segment-0000000001 from etcd: data is missing at offset 0");
 }
 
-// Everything that a daemon does to its directory, in any order, with copiers that begin anew: after
-// each transaction a successor finds what the copier says.
-TEST_F(CopierTest, AtEachInstantASuccessorFindsWhatWasCopied) {
+// Applies all of the daemon's journal operations in random order and restarts the mirror at random
+// points. After every transaction, a restore must yield the records that the mirror reports as
+// replicated.
+TEST_F(CopierTest, RestoreFindsReplicatedRecordsAfterRandomOperations) {
   for (std::uint32_t seed = 0; seed < 30; ++seed) {
     SCOPED_TRACE(seed);
     std::mt19937 random(seed);
@@ -219,7 +221,7 @@ TEST_F(CopierTest, AtEachInstantASuccessorFindsWhatWasCopied) {
         segments.emplace_back(segment, 0);
       }
       if (roll == 13 && seq > covered) {
-        // The checkpoint before this one covers what goes.
+        // Delete the segments that the previous checkpoint covers.
         while (segments.size() > 1 && segments.front().second <= covered) {
           journal_.remove(store::segment_name(segments.front().first));
           segments.erase(segments.begin());

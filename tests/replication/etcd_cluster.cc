@@ -54,7 +54,8 @@ class PatientClient final : public replication::Etcd {
       return !is_late(committed.error);
     });
     if (tries == 1 || committed.outcome != Outcome::kRefused) return committed;
-    // A try that was late may have been done. Then the guard has the value that it put.
+    // An attempt that timed out may have committed. If so, the guard key has the value that it
+    // wrote.
     const auto guard = read({.from = transaction.guard});
     if (!guard || guard->keys.empty()) return committed;
     const replication::KeyValue& found = guard->keys.front();
@@ -73,7 +74,7 @@ class PatientClient final : public replication::Etcd {
       done = client_->compact(revision);
       return done || !is_late(done.error());
     });
-    // A try that was late may have been done.
+    // An attempt that timed out may have succeeded.
     if (tries > 1 && !done && done.error().find("compacted") != std::string::npos) return {};
     return done;
   }
@@ -85,7 +86,7 @@ class PatientClient final : public replication::Etcd {
 }  // namespace
 
 int free_port() {
-  // Tests that run at the same time begin at different places.
+  // Derive the first port from the pid, so that concurrent tests use different ranges.
   static int next = kFirstPort + getpid() * 37 % (kLastPort - kFirstPort);
   do {
     next = next >= kLastPort ? kFirstPort : next + 1;
@@ -132,7 +133,7 @@ EtcdCluster::EtcdCluster(int members, std::vector<std::string> arguments) : dir_
   if (tls) return;
   const auto client = connect();
   if (!support::eventually([&] { return client->read({.from = "ready"}).has_value(); })) {
-    throw std::runtime_error("etcd does not answer:\n" + output(0));
+    throw std::runtime_error("etcd is not responding:\n" + output(0));
   }
 }
 
@@ -149,7 +150,7 @@ std::size_t EtcdCluster::leader() const {
   support::eventually([&] {
     const std::string all = etcdctl({"endpoint", "status"});
     for (std::size_t i = 0; i < addresses_.size(); ++i) {
-      // "http://127.0.0.1:20001, 8e9e05c52164694d, 3.4.23, 20 kB, true, …"
+      // Example line: "http://127.0.0.1:20001, 8e9e05c52164694d, 3.4.23, 20 kB, true, ..."
       const std::size_t line = all.find(addresses_[i] + ",");
       if (line == std::string::npos) continue;
       const std::string_view words = std::string_view(all).substr(line);
@@ -162,7 +163,7 @@ std::size_t EtcdCluster::leader() const {
 
 void EtcdCluster::fill() const {
   const auto client = connect();
-  // More would take a busy machine longer than the client waits.
+  // On a loaded machine, writing a larger value would exceed the client's timeout.
   const std::string much(1 << 18, 'x');
   const bool is_full = support::eventually(
       [&] {
@@ -171,26 +172,26 @@ void EtcdCluster::fill() const {
         return done.error.find("space exceeded") != std::string::npos;
       },
       3 * support::kPatience);
-  if (!is_full) throw std::runtime_error("etcd does not get full");
+  if (!is_full) throw std::runtime_error("cannot fill the etcd database");
 }
 
 void EtcdCluster::make_room() const {
   const auto client = connect();
   const std::uint64_t full = largest_database();
-  // Each member carries out a compaction at another time. A member that was defragmented before its
-  // compaction is soon full again.
+  // Members apply a compaction at different times. A member that is defragmented before it has
+  // compacted soon fills up again, so repeat until every database has shrunk.
   const bool has_room = support::eventually([&] {
     const auto page = client->read({.from = "ready"});
     if (!page) return false;
     (void)client->compact(page->revision);
-    (void)etcdctl({"defrag"});  // each of them
+    (void)etcdctl({"defrag"});  // defragments all members
     (void)etcdctl({"alarm", "disarm"});
     const auto done = client->commit(
         {.guard = "/none", .guard_revision = 0, .removed = {}, .puts = {{"/filler", ""}}});
     return done.outcome == replication::Committed::Outcome::kDone &&
            largest_database() <= full / 2 && etcdctl({"alarm", "list"}).empty();
   });
-  if (!has_room) throw std::runtime_error("etcd stays full");
+  if (!has_room) throw std::runtime_error("cannot reclaim space in the etcd database");
 }
 
 std::uint64_t EtcdCluster::largest_database() const {

@@ -1,4 +1,4 @@
-// Real etcd servers on this machine, with their data in memory.
+// Runs a cluster of real etcd servers on localhost, with their data in /dev/shm.
 #pragma once
 
 #include <cstdint>
@@ -14,28 +14,31 @@ namespace vxs::test {
 
 class EtcdCluster {
  public:
-  // Returns once it takes writes; throws std::runtime_error. `arguments` are for each member.
+  // Starts the members, passing `arguments` to each, and waits until the cluster is available
+  // (unless it uses TLS). Throws std::runtime_error.
   explicit EtcdCluster(int members, std::vector<std::string> arguments = {});
 
   [[nodiscard]] const std::vector<std::string>& addresses() const { return addresses_; }
   [[nodiscard]] support::ChildProcess& member(std::size_t at) { return *processes_.at(at); }
   [[nodiscard]] std::string output(std::size_t member) const;
-  // Starts a member again that was killed, with its data.
+  // Restarts a killed member with its existing data.
   void restart(std::size_t member);
   [[nodiscard]] std::unique_ptr<replication::Etcd> connect() const;
-  // The same client, but a call is made again while etcd is late (replicate.hh).
+  // Like connect(), but the client retries calls that time out (see is_etcd_timeout() in
+  // replicate.hh).
   [[nodiscard]] std::unique_ptr<replication::Etcd> connect_patiently() const;
-  // The member that leads; throws if there is none.
+  // Returns the index of etcd's leader. Throws if no leader is elected in time.
   [[nodiscard]] std::size_t leader() const;
-  // Writes until no member takes more. REQUIRES: --quota-backend-bytes, a small one.
+  // Writes until etcd rejects writes for lack of space. REQUIRES: a small --quota-backend-bytes.
   void fill() const;
-  // What docs/how-to/replication.md says to do then.
+  // Recovers from a full database, following the procedure in docs/how-to/replication.md.
   void make_room() const;
 
  private:
-  // What it prints.
+  // Runs etcdctl against all members and returns its standard output.
   std::string etcdctl(std::vector<std::string> words) const;
-  // The size of the largest member's database, in bytes; UINT64_MAX if a member does not answer.
+  // Returns the size in bytes of the largest database among the members, or UINT64_MAX if a member
+  // does not respond.
   std::uint64_t largest_database() const;
 
   support::TempDir dir_;
@@ -44,7 +47,7 @@ class EtcdCluster {
   std::vector<std::unique_ptr<support::ChildProcess>> processes_;
 };
 
-// A port that nobody listens at, below those of outgoing connections; another one each time.
+// Returns an unused TCP port below the ephemeral range. Each call returns a different port.
 int free_port();
 
 }  // namespace vxs::test

@@ -1,4 +1,5 @@
-// An etcd in memory: the same rules for transactions, and no time.
+// An in-memory etcd. It has the same transaction semantics as the real one, and every call
+// completes immediately.
 #pragma once
 
 #include <map>

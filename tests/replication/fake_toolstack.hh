@@ -1,4 +1,5 @@
-// Starts VMs on a fake machine as far as Xenstore sees of it.
+// A minimal toolstack for the fake machine. It performs only those steps of starting a VM that are
+// visible to Xenstore.
 #pragma once
 
 #include <stdexcept>
@@ -11,11 +12,13 @@
 
 namespace vxs::test {
 
+// Creates the domain, writes its `vm` and `name` nodes, and introduces it. Throws
+// std::runtime_error on failure.
 inline void start_vm(fakexen::Machine& machine, support::WireClient& toolstack, std::uint32_t domid,
                      const std::string& uuid, const std::string& name) {
   fakexen::Uuid handle{};
   handle.fill(static_cast<std::uint8_t>(domid));
-  if (!machine.create_domain(domid, handle)) throw std::runtime_error("cannot make a domain");
+  if (!machine.create_domain(domid, handle)) throw std::runtime_error("cannot create the domain");
   const std::string home = "/local/domain/" + std::to_string(domid);
   const support::FakeGuest guest(machine, domid);
   const bool good = support::make_home(toolstack, domid).empty() &&

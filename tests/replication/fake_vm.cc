@@ -1,5 +1,7 @@
-// fake_vm MACHINE SOCKET DOMID UUID NAME: starts a VM on a fake machine, and introduces it to the
-// daemon at the socket, as a toolstack does. For tools/fleet-demo.
+// fake_vm MACHINE SOCKET DOMID UUID NAME
+//
+// Creates a VM on a fake machine and introduces it to the daemon at SOCKET, as a toolstack would.
+// Used by tools/fleet-demo.
 #include <exception>
 #include <iostream>
 

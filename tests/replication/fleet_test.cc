@@ -1,4 +1,5 @@
-// The copy of a host's own store, and what `vxs fleet` makes of it; with real daemons and etcd.
+// Tests the mirroring of a host's own store and the `vxs fleet` commands that use the mirror, with
+// real daemons and a real etcd.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -39,7 +40,7 @@ class Fleet : public testing::Test {
     arguments.insert(arguments.begin(), "fleet");
     return run_fleet(replicate(etcd_.addresses(), "host-b", arguments));
   }
-  // What a copy says of a path, while it is there.
+  // Reads `path` from the mirror in etcd. Returns an empty string if the read fails.
   std::string read_copy(const std::string& path, const std::string& store = "host-a") {
     return fleet({"open", store, "--", "xenstore-read", path}).out;
   }
@@ -48,7 +49,7 @@ class Fleet : public testing::Test {
   support::VxenstoredProcess host_;
 };
 
-TEST_F(Fleet, OpensTheLastSecondOfAHostThatDied) {
+TEST_F(Fleet, OpensLatestStateOfCrashedHost) {
   const auto copy = start_copy();
   write("/vm/web1", "running");
   const std::string large(3'000, 'x');
@@ -62,7 +63,7 @@ TEST_F(Fleet, OpensTheLastSecondOfAHostThatDied) {
               HasSubstr("write /vm/web1"));
 }
 
-TEST_F(Fleet, AStoppedCopierGoesOnWhereItWas) {
+TEST_F(Fleet, MirrorResumesAfterRestart) {
   auto copy = start_copy();
   write("/a", "1");
   ASSERT_TRUE(eventually([&] { return read_copy("/a") == "1\n"; })) << copy_log();
@@ -70,7 +71,7 @@ TEST_F(Fleet, AStoppedCopierGoesOnWhereItWas) {
   write("/a", "2");
   copy = start_copy();
   ASSERT_TRUE(eventually([&] { return read_copy("/a") == "2\n"; })) << copy_log();
-  // A daemon that starts again changes its directory's files.
+  // Restarting the daemon changes the files in its journal directory.
   host_.kill9();
   host_.restart();
   write("/a", "3");
@@ -80,7 +81,7 @@ TEST_F(Fleet, AStoppedCopierGoesOnWhereItWas) {
   EXPECT_THAT(fleet({}).out, HasSubstr("stopped"));
 }
 
-TEST_F(Fleet, FollowsAnEtcdThatWasAwayOrEmptied) {
+TEST_F(Fleet, MirrorRecoversFromEtcdOutageAndDataLoss) {
   const auto copy = start_copy();
   write("/a", "1");
   ASSERT_TRUE(eventually([&] { return read_copy("/a") == "1\n"; })) << copy_log();
@@ -96,8 +97,8 @@ TEST_F(Fleet, FollowsAnEtcdThatWasAwayOrEmptied) {
   ASSERT_TRUE(eventually([&] { return read_copy("/a") == "2\n"; })) << copy_log();
 }
 
-// Bug: a read that it answers counted as a sign that all was well.
-TEST(FullEtcd, Bug_IsToldOfThoughItStillAnswersReads) {
+// Regression test: a successful read was treated as proof that etcd was healthy.
+TEST(FullEtcd, Bug_ReportsFullDatabaseAlthoughReadsSucceed) {
   EtcdCluster etcd(1, {"--quota-backend-bytes", "300000"});
   const auto client = etcd.connect_patiently();
   const auto fill = [&](int key) {
@@ -119,11 +120,11 @@ TEST(FullEtcd, Bug_IsToldOfThoughItStillAnswersReads) {
   }));
 }
 
-TEST_F(Fleet, TwoHostsWithOneNameAreToldSo) {
+TEST_F(Fleet, RejectsSecondMirrorWithSameName) {
   const auto copy = start_copy();
   ASSERT_TRUE(eventually([&] { return fleet({}).exit_code == 0; })) << copy_log();
   const support::VxenstoredProcess other({.parent_dir = "/dev/shm"});
-  // The interval is long, because a copier takes over from one that is silent for five of them.
+  // Use a long interval, because a mirror takes over after five intervals without a heartbeat.
   const Ended second = run_program(replicate(
       etcd_.addresses(), "host-a",
       {"mirror", "--journal", "--interval-ms", "2000", "--journal-dir", other.journal_dir()}));
@@ -135,7 +136,7 @@ TEST_F(Fleet, TwoHostsWithOneNameAreToldSo) {
   EXPECT_THAT(same.err, HasSubstr("is in use by pid"));
 }
 
-TEST_F(Fleet, PutsAJournalIntoEtcdOnceOnly) {
+TEST_F(Fleet, BootstrapOverwritesOnlyWithReplace) {
   write("/a", "1");
   const std::vector<std::string> put{"bootstrap", "ha", "--journal-dir", host_.journal_dir()};
   const Ended first = fleet(put);
@@ -153,7 +154,7 @@ TEST_F(Fleet, PutsAJournalIntoEtcdOnceOnly) {
   EXPECT_THAT(fleet({"--json"}).out, HasSubstr(R"("store":"ha")"));
 }
 
-TEST_F(Fleet, OpenPassesOnTheExitStatusAndLeavesNothingBehind) {
+TEST_F(Fleet, OpenPropagatesExitStatusAndCleansUp) {
   write("/a", "1");
   ASSERT_EQ(fleet({"bootstrap", "one", "--journal-dir", host_.journal_dir()}).exit_code, 0);
   const Ended seven = fleet({"open", "one", "--", "sh", "-c", "echo $XENSTORED_RUNDIR; exit 7"});
@@ -163,7 +164,7 @@ TEST_F(Fleet, OpenPassesOnTheExitStatusAndLeavesNothingBehind) {
   EXPECT_EQ(fleet({"open", "none"}).exit_code, 1);
 }
 
-TEST_F(Fleet, IsACommandOfVxs) {
+TEST_F(Fleet, RunsAsVxsSubcommand) {
   std::ofstream(host_.dir() + "/vxs.toml")
       << "xen = \"off\"\n[replication]  # of this host\netcd = [\"" << etcd_.addresses()[0]
       << "\"]\nname = \"host-c\"\n";
@@ -180,8 +181,8 @@ TEST_F(Fleet, IsACommandOfVxs) {
               HasSubstr(R"("host":"host-c")"));
 }
 
-// The program aborted.
-TEST(ReplicateOptions, Bug_AFileThatOpensAndCannotBeReadIsNamed) {
+// Regression test: the program used to abort.
+TEST(ReplicateOptions, Bug_ReportsFileThatOpensButCannotBeRead) {
   const Ended ca = run_program(replicate({"https://127.0.0.1:1"}, "a", {"--ca", "/etc", "fleet"}));
   EXPECT_EQ(ca.exit_code, 2);
   EXPECT_THAT(ca.err, HasSubstr("cannot read /etc: Is a directory"));
@@ -190,7 +191,7 @@ TEST(ReplicateOptions, Bug_AFileThatOpensAndCannotBeReadIsNamed) {
   EXPECT_THAT(config.err, HasSubstr("/proc/self/mem: cannot read the file"));
 }
 
-TEST(ReplicateOptions, AreThoseOfTheManual) {
+TEST(ReplicateOptions, ManPageDocumentsAllOptions) {
   const std::string page = support::contents(std::string(std::getenv("VXS_SOURCE_DIR")) +
                                              "/tools/man/vxenstored-replicate.8");
   const std::regex option("--([a-z][a-z-]*)");
@@ -214,7 +215,7 @@ TEST(ReplicateOptions, AreThoseOfTheManual) {
   }
 }
 
-TEST(ReplicateOptions, SayWhatIsWrong) {
+TEST(ReplicateOptions, ReportsUsageErrors) {
   const auto why = [](std::vector<std::string> words) {
     words.insert(words.begin(), {"vxenstored-replicate", "--config", "/dev/null"});
     const Ended ended = run_program(words);

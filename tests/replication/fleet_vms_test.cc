@@ -1,4 +1,5 @@
-// Which VM runs where: hosts with fake Xen, their copiers, a real etcd, and what operators see.
+// End-to-end tests of the fleet's VM list: hosts on a fake machine, their mirrors, a real etcd, and
+// the output that administrators see.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -30,8 +31,8 @@ using testing::Not;
 
 constexpr const char* kWeb = "11111111-2222-3333-4444-555555555555";
 constexpr const char* kDb = "99999999-2222-3333-4444-555555555555";
-// The silence of a host that lives. Its clock is ahead, because a host is taken for silent after
-// ten seconds, and a test may take longer.
+// Heartbeat age, in seconds, for a reachable host. It lies in the future because a host is
+// considered unreachable after 10 s, and a test may run for longer than that.
 constexpr std::int64_t kLive = -120;
 
 std::string clock_before(std::int64_t seconds) {
@@ -48,7 +49,7 @@ class FleetVms : public testing::Test {
     arguments.insert(arguments.begin(), "fleet");
     return run_fleet(replicate(etcd_.addresses(), "here", arguments));
   }
-  // The copier of a host, which finds the Xenstore at this socket.
+  // Starts the mirror for `host`, whose Xenstore daemon listens on `socket`.
   ChildProcess start_copy(const std::string& host, const std::string& socket) {
     setenv("XENSTORED_PATH", socket.c_str(), 1);
     auto copy = start_replicate(etcd_.addresses(), host, {"mirror", "--interval-ms", "100"},
@@ -59,7 +60,8 @@ class FleetVms : public testing::Test {
   std::string read_file(const std::string& name) const {
     return support::contents(dir_.path() + "/" + name);
   }
-  // What a host's copier would have put into etcd, were it heard of last so long ago.
+  // Writes the keys that the host's mirror would have written, with a last heartbeat
+  // `heartbeat_age` seconds ago.
   void put_host(const std::string& name, std::int64_t silent, const replication::VmEntry& vm) {
     put_host(etcd_, name, silent, vm);
   }
@@ -89,7 +91,7 @@ class FleetVms : public testing::Test {
   EtcdCluster etcd_{1};
 };
 
-TEST_F(FleetVms, ListsWhatRunsOnHostsWithEitherDaemon) {
+TEST_F(FleetVms, ListsVmsOnVxenstoredAndStockHosts) {
   FakeMachine machine_a, machine_b;
   const VxenstoredProcess host_a({.machine = machine_a.dir()});
   const StockDaemon host_b = StockDaemon::start_c(dir_.path(), "", machine_b.dir());
@@ -122,7 +124,7 @@ TEST_F(FleetVms, ListsWhatRunsOnHostsWithEitherDaemon) {
   EXPECT_EQ(copy_a.wait(kPatience), 0) << read_file("host-a");
 }
 
-TEST_F(FleetVms, SaysWhatIsDangerous) {
+TEST_F(FleetVms, WarnsAboutDuplicateVmsAndUnreachableHosts) {
   put_host("host-a", kLive, old_vm(kWeb, "web"));
   put_host("host-b", kLive, old_vm(kWeb, "web"));
   put_host("host-c", 300, old_vm(kDb, "db"));
@@ -139,20 +141,21 @@ TEST_F(FleetVms, SaysWhatIsDangerous) {
   EXPECT_THAT(fleet({"vms", "--host", "host-c", "--last-boot"}).out, HasSubstr(kDb));
 }
 
-// What `xl migrate` does (tools/xl/xl_migrate.c of Xen), so slowly that each VM is old: the
-// receiver introduces NAME--incoming when the memory has come, the sender becomes
-// NAME--migratedaway, the receiver NAME, and the sender's domain ends.
-TEST_F(FleetVms, AMigrationIsNoDoubleStartAtAnyOfItsSteps) {
+// Replays the steps of `xl migrate` (tools/xl/xl_migrate.c in Xen), with start times old enough for
+// the duplicate check to apply. The receiver introduces NAME--incoming once the memory has been
+// transferred. Then the sender's domain is renamed to NAME--migratedaway, the receiver's is renamed
+// to NAME, and the sender's is destroyed.
+TEST_F(FleetVms, MigrationIsNeverReportedAsDuplicate) {
   FakeMachine machine_a, machine_b;
   const VxenstoredProcess host_a({.machine = machine_a.dir()});
   const VxenstoredProcess host_b({.machine = machine_b.dir()});
   WireClient sender(host_a.socket_path()), receiver(host_b.socket_path());
   start_vm(machine_a.machine(), sender, 7, kWeb, "web");
   start_vm(machine_b.machine(), receiver, 7, kWeb, "web--incoming");
-  // Replicators of this boot that were started again find since when their VMs run.
+  // A replicator that restarts within the same boot takes its VMs' start times from etcd.
   put_host("host-a", kLive, old_vm(kWeb, "web"));
   put_host("host-b", kLive, old_vm(kWeb, "web"));
-  EXPECT_EQ(fleet({"vms"}).exit_code, 1);  // so an error would be seen
+  EXPECT_EQ(fleet({"vms"}).exit_code, 1);  // confirms that a duplicate would be detected
   const auto copy_a = start_copy("host-a", host_a.socket_path());
   const auto copy_b = start_copy("host-b", host_b.socket_path());
   const auto names = [&](const std::string& a, const std::string& b) {
@@ -172,7 +175,7 @@ TEST_F(FleetVms, AMigrationIsNoDoubleStartAtAnyOfItsSteps) {
   rename(receiver, "web");
   ASSERT_TRUE(names("web--migratedaway", "web"));
   EXPECT_EQ(fleet({"vms"}).err, "");
-  // Somebody takes the sender's domain for the VM, and lets it go on.
+  // An administrator mistakes the sender's domain for the VM and resumes it.
   rename(sender, "web");
   ASSERT_TRUE(names("web", "web"));
   EXPECT_THAT(fleet({"vms"}).err,
@@ -181,7 +184,7 @@ TEST_F(FleetVms, AMigrationIsNoDoubleStartAtAnyOfItsSteps) {
   EXPECT_TRUE(eventually([&] { return fleet({"vms"}).err.empty(); }));
 }
 
-TEST_F(FleetVms, ShowsWhichXenstoreAHostHasAndWhetherItAnswers) {
+TEST_F(FleetVms, ShowsXenstoreVersionAndReachability) {
   VxenstoredProcess host_a;
   const StockDaemon host_b = StockDaemon::start_c(dir_.path());
   const auto copy_a = start_copy("host-a", host_a.socket_path());
@@ -193,7 +196,7 @@ TEST_F(FleetVms, ShowsWhichXenstoreAHostHasAndWhetherItAnswers) {
   ASSERT_TRUE(shows("  1 " + version + "\n")) << fleet({}).out << read_file("host-a");
   ASSERT_TRUE(shows("  1 -\n")) << fleet({}).out << read_file("host-b");
   EXPECT_THAT(fleet({}).out, Not(HasSubstr("Xenstore unreachable")));
-  // It hangs: its connections are there, and nobody is told anything.
+  // The daemon hangs: its connections stay open, but it sends no replies.
   host_a.process().signal(SIGSTOP);
   const std::string now = clock_before(0);
   ASSERT_TRUE(shows("Xenstore unreachable since " + now.substr(0, 10))) << read_file("host-a");
@@ -210,7 +213,7 @@ TEST_F(FleetVms, ShowsWhichXenstoreAHostHasAndWhetherItAnswers) {
   EXPECT_TRUE(shows("Xenstore unreachable since ")) << read_file("host-a");
 }
 
-TEST_F(FleetVms, ThePageShowsTheVmsOfAllHostsAndWhichOneIsSilent) {
+TEST_F(FleetVms, WebUiListsVmsAndHostReachability) {
   put_host("host-a", kLive, old_vm(kWeb, "web"));
   put_host("host-b", 300, old_vm(kDb, "db"));
   const VxenstoredProcess here;
@@ -224,11 +227,11 @@ TEST_F(FleetVms, ThePageShowsTheVmsOfAllHostsAndWhichOneIsSilent) {
                     dir_.path() + "/page");
   ASSERT_TRUE(eventually([&] { return read_file("page").find("token=") != std::string::npos; }))
       << read_file("page");
-  // {…,"url":"http://localhost:PORT/#host=…&token=…",…
+  // The output looks like {...,"url":"http://localhost:PORT/#host=...&token=...",...
   const std::string said = read_file("page");
   const std::size_t address = said.find("http://"), token = said.find("token=") + 6;
   Ended answer;
-  // The page has no VMs while etcd is late.
+  // Retry, because the web UI lists no VMs if a call to etcd times out.
   eventually([&] {
     answer =
         run_program({"curl", "--silent", "--header",
@@ -240,7 +243,7 @@ TEST_F(FleetVms, ThePageShowsTheVmsOfAllHostsAndWhichOneIsSilent) {
   EXPECT_THAT(answer.out, HasSubstr(R"("vm":"db","host":"host-b","host_reachable":false)"));
 }
 
-TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {
+TEST_F(FleetVms, QueriesAllPoolsAndReportsUnreachablePool) {
   const EtcdCluster rome(1);
   put_host("host-a", kLive, old_vm(kWeb, "web"));
   put_host(rome, "host-a", kLive, old_vm(kDb, "db"));
@@ -264,7 +267,7 @@ TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {
   EXPECT_THAT(ask("", {"open", "host-a"}).err, HasSubstr("add the pool, as in paris/host-a"));
   EXPECT_THAT(ask("", {"open", "rome/host-b"}).err, HasSubstr("no journal records"));
 
-  // What runs in one pool and in another one is found, too.
+  // Duplicate VMs are also detected across pools.
   put_host(rome, "host-c", kLive, old_vm(kWeb, "web"));
   EXPECT_THAT(ask("", {"vms"}).err, HasSubstr("on paris/host-a and web (dom7) on rome/host-c"));
 
@@ -279,7 +282,7 @@ TEST_F(FleetVms, AsksAllPoolsAndNamesTheOneThatIsSilent) {
   EXPECT_THAT(db.out, HasSubstr(kDb));
   EXPECT_EQ(db.exit_code, 3);
 
-  // Whoever names an etcd asks that one alone.
+  // An explicit --etcd overrides the configured pools.
   const Ended one = ask(oslo, {"--etcd", rome.addresses()[0]});
   EXPECT_EQ(one.exit_code, 0) << one.err;
   EXPECT_THAT(one.out, testing::AllOf(HasSubstr("host-a"), Not(HasSubstr("/"))));

@@ -1,4 +1,4 @@
-// The client that follows a host's domains, at each of the daemons that a host may have.
+// Tests DomainMonitor against C xenstored, oxenstored and vxenstored.
 #include <gmock/gmock.h>
 
 #include <cstdlib>
@@ -20,7 +20,7 @@ using namespace support;
 using replication::Domains;
 using replication::HostDomains;
 
-// The newest look fits, or does so within a while.
+// Waits for an update that satisfies `condition`. Returns false on timeout.
 bool shows(HostDomains& host, const std::function<bool(const Domains&)>& condition) {
   return eventually([&] {
     const auto domains = host.take();
@@ -28,12 +28,12 @@ bool shows(HostDomains& host, const std::function<bool(const Domains&)>& conditi
   });
 }
 
-// VMs come, change and go.
+// Creates, modifies and destroys VMs, and checks that a monitor reports each change.
 void follow(FakeMachine& machine, const std::string& socket) {
   setenv("XENSTORED_PATH", socket.c_str(), 1);
   WireClient toolstack(socket);
   start_vm(machine.machine(), toolstack, 5, "x", "web");
-  // Neither a VM that is not complete, nor dom0.
+  // The monitor must ignore dom0 and a VM that is only partially set up.
   ASSERT_EQ(write(toolstack, "/local/domain/7/name", "later"), "");
   ASSERT_EQ(write(toolstack, "/local/domain/0/name", "Domain-0"), "");
   HostDomains host({"name", "control/shutdown"});
@@ -49,7 +49,7 @@ void follow(FakeMachine& machine, const std::string& socket) {
     return domains.size() == 2 && nodes.contains("control/shutdown") &&
            nodes.at("control/shutdown").size() == 128;
   }));
-  // The end of an incoming migration on XCP-ng.
+  // XCP-ng changes the UUID at the end of an incoming migration.
   machine.set_handle(6, {0xf1});
   ASSERT_EQ(write(toolstack, "/local/domain/6/vm", "/vm/final"), "");
   ASSERT_TRUE(shows(host, [](const Domains& domains) { return domains.at(6).vm == "/vm/final"; }));
@@ -57,21 +57,21 @@ void follow(FakeMachine& machine, const std::string& socket) {
   ASSERT_TRUE(shows(host, [](const Domains& domains) { return !domains.contains(5); }));
 }
 
-TEST(HostDomains, FollowsTheStockDaemon) {
+TEST(DomainMonitorTest, TracksVmsOnCXenstored) {
   FakeMachine machine;
   const TempDir dir;
   const StockDaemon daemon = StockDaemon::start_c(dir.path(), "", machine.dir());
   follow(machine, daemon.socket_path());
 }
 
-TEST(HostDomains, FollowsOxenstored) {
+TEST(DomainMonitorTest, TracksVmsOnOxenstored) {
   FakeMachine machine;
   const TempDir dir;
   const StockDaemon daemon = StockDaemon::start_oxenstored(dir.path(), "", machine.dir());
   follow(machine, daemon.socket_path());
 }
 
-TEST(HostDomains, FollowsVxenstoredWhateverHappensToIt) {
+TEST(DomainMonitorTest, TracksVmsOnVxenstoredAcrossCrash) {
   FakeMachine machine;
   VxenstoredProcess daemon({.machine = machine.dir()});
   follow(machine, daemon.socket_path());
@@ -79,13 +79,13 @@ TEST(HostDomains, FollowsVxenstoredWhateverHappensToIt) {
   ASSERT_TRUE(shows(host, [](const Domains& domains) { return domains.size() == 1; }));
   daemon.kill9();
   ASSERT_TRUE(eventually([&] { return !host.daemon().silent_since.empty(); }));
-  EXPECT_FALSE(host.take());  // nobody says that the VMs are gone
+  EXPECT_FALSE(host.take());  // an outage must not be reported as an empty VM list
   daemon.restart();
   ASSERT_TRUE(shows(host, [](const Domains& domains) { return domains.at(6).vm == "/vm/final"; }));
   EXPECT_EQ(host.daemon().silent_since, "");
 }
 
-TEST(HostDomains, AGuestThatWritesWithoutEndCostsOneLookASecond) {
+TEST(DomainMonitorTest, ScansOncePerSecondUnderContinuousWrites) {
   FakeMachine machine;
   VxenstoredProcess daemon({.machine = machine.dir()});
   setenv("XENSTORED_PATH", daemon.socket_path().c_str(), 1);
@@ -94,7 +94,7 @@ TEST(HostDomains, AGuestThatWritesWithoutEndCostsOneLookASecond) {
   HostDomains host({"name"});
   int looks = 0;
   const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(2'500);
-  // A busy machine may need longer for the first look.
+  // On a loaded machine, the first scan may take longer.
   const auto end = [&] { return looks == 0 ? until + kPatience : until; };
   for (int i = 0; std::chrono::steady_clock::now() < end(); ++i) {
     ASSERT_EQ(write(toolstack, "/local/domain/5/name", std::to_string(i)), "");

@@ -1,5 +1,6 @@
-// Writes what a copier reads of a journal: headers, frames and published lengths. Recovery would
-// not take these files, because frames have no checksums.
+// Writes minimal journal files with only the parts that JournalMirror reads: headers, frames and
+// published lengths. The frames have no checksums, so the daemon could not recover from these
+// files.
 #pragma once
 
 #include <string>
@@ -15,8 +16,8 @@ class JournalMaker {
   JournalMaker(store::Env& env, std::string directory)
       : env_(env), directory_(std::move(directory)) {}
 
-  // The next records go to this segment; the first of them has this Seq. `nonce`: unlike that of
-  // any other segment.
+  // Starts the segment that receives subsequent records. `first_seq` is the sequence number of its
+  // first record, and `nonce` must be unique among segments.
   void begin_segment(std::uint64_t number, std::uint64_t nonce, Seq first_seq = 1) {
     path_ = directory_ + "/" + store::segment_name(number);
     store::SegmentIdentity identity;

@@ -1,4 +1,5 @@
-// How soon a host serves a large shared store: bars, with a real etcd of three members.
+// Measures how quickly a new leader starts serving a large HA store, using a real three-member etcd
+// cluster. The threshold is enforced only if VXS_BARS is set.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -27,7 +28,7 @@ std::uint64_t domains() {
   return wanted == nullptr ? 500 : std::strtoull(wanted, nullptr, 10);
 }
 
-// Puts a store of so many domains with 60 nodes each into etcd.
+// Bootstraps an HA store that contains `count` domains with 60 nodes each.
 void publish_domains(const EtcdCluster& etcd, std::uint64_t count) {
   const bench::ScratchDirectory directory;
   const bench::Command command =
@@ -60,8 +61,8 @@ bool answers(const SharedHost& host, const std::string& path) {
   }
 }
 
-// Milliseconds from the instant when `host` had taken the key, with an epoch above `epoch`, to its
-// first answer; -1: it did not come.
+// Returns the time in milliseconds from `host` acquiring the leader key, with a term greater than
+// `term`, to its first successful reply. Returns -1 on timeout.
 std::int64_t time_to_serve(replication::Etcd& etcd, const SharedHost& host, std::uint64_t epoch) {
   const bool is_taken = eventually([&] {
     const auto key = writer(etcd);
@@ -73,7 +74,7 @@ std::int64_t time_to_serve(replication::Etcd& etcd, const SharedHost& host, std:
   return (steady_ns() - begin) / 1'000'000;
 }
 
-TEST(LargeStore, ServesSoonAfterTheKeyIsTaken) {
+TEST(LargeStore, ServesSoonAfterAcquiringLeaderKey) {
   EtcdCluster etcd(3);
   ASSERT_NO_FATAL_FAILURE(publish_domains(etcd, domains()));
   const auto client = etcd.connect_patiently();
@@ -91,7 +92,7 @@ TEST(LargeStore, ServesSoonAfterTheKeyIsTaken) {
     serving = std::move(next);
   }
   std::sort(times.begin(), times.end());
-  fmt::print("{} nodes: serving {} ms after the key was taken (median; {} to {})\n",
+  fmt::print("{} nodes: serving {} ms after acquiring the leader key (median; {} to {})\n",
              domains() * bench::kNodesPerDomain, times[times.size() / 2], times.front(),
              times.back());
   if (std::getenv("VXS_BARS") != nullptr) {

@@ -1,6 +1,7 @@
-// Decides whether a history of reads and writes on registers is linearizable: each operation seems
-// to happen at one instant between its beginning and its end. All written values differ; then
-// Gibbons and Korach's zones ("Testing shared memories", 1997) decide it exactly, in n log n.
+// A linearizability checker for histories of reads and writes on registers. A history is
+// linearizable if each operation appears to take effect at a single instant between its start and
+// its end. All written values must be distinct. The zone algorithm of Gibbons and Korach ("Testing
+// shared memories", 1997) then gives an exact result in O(n log n) time.
 #pragma once
 
 #include <algorithm>
@@ -17,15 +18,15 @@ inline constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
 
 struct Operation {
   int key = 0;
-  std::uint64_t value = 0;  // 0: nothing was written yet
+  std::uint64_t value = 0;  // 0 is the initial value, before any write
   std::int64_t begin = 0;
-  std::int64_t end = kNever;  // kNever: nobody knows whether this write happened
+  std::int64_t end = kNever;  // kNever for a write whose outcome is unknown
   bool is_write = false;
 };
 
-// The first violation in words, "" if there is none.
+// Returns a description of the first violation, or an empty string if there is none.
 inline std::string violation(const std::vector<Operation>& history) {
-  struct Zone {  // of one value: its write, and the reads that saw it
+  struct Zone {  // the write of one value and the reads that returned it
     std::int64_t written = kNever, first_end = kNever,
                  last_begin = std::numeric_limits<std::int64_t>::min();
     bool is_seen = false;
@@ -43,24 +44,25 @@ inline std::string violation(const std::vector<Operation>& history) {
     return std::string(what) + ": key " + std::to_string(value.first) + ", value " +
            std::to_string(value.second);
   };
-  // A value must be current from the first end to the last beginning, if these are in this order.
+  // If a zone's earliest end precedes its latest start (a forward zone), its value must be current
+  // throughout that interval. Forward zones of the same key must not overlap.
   std::map<std::pair<int, std::int64_t>, std::int64_t> current;
   for (const auto& [value, zone] : zones) {
     if (!zone.is_seen) continue;
-    if (zone.first_end < zone.written) return say("read before it was written", value);
+    if (zone.first_end < zone.written) return say("value read before it was written", value);
     if (zone.first_end >= zone.last_begin) continue;
     if (!current.try_emplace({value.first, zone.first_end}, zone.last_begin).second) {
-      return say("two values at one time", value);
+      return say("two values current at the same time", value);
     }
   }
   for (auto zone = current.begin(); zone != current.end(); ++zone) {
     const auto next = std::next(zone);
     if (next != current.end() && next->first.first == zone->first.first &&
         next->first.second < zone->second) {
-      return say("an old value was read", {zone->first.first, 0});
+      return say("stale read", {zone->first.first, 0});
     }
   }
-  // Others need an instant at which none of those is current.
+  // Every other zone needs an instant that is not covered by a forward zone.
   for (const auto& [value, zone] : zones) {
     if (!zone.is_seen || zone.first_end < zone.last_begin) continue;
     const auto after = current.upper_bound({value.first, zone.last_begin});
@@ -68,7 +70,7 @@ inline std::string violation(const std::vector<Operation>& history) {
     const auto around = std::prev(after);
     if (around->first.first == value.first && around->first.second < zone.last_begin &&
         zone.first_end < around->second) {
-      return say("written, and never current", value);
+      return say("write has no valid linearization point", value);
     }
   }
   return {};

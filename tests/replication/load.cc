@@ -10,7 +10,7 @@ namespace vxs::test {
 namespace {
 
 constexpr int kKeys = 5;
-// Of a host that hangs; then another one is asked.
+// How long a client waits for a hung host before it picks a host again.
 constexpr std::chrono::milliseconds kPatience{200};
 
 support::Frame ask(support::WireClient& client, std::uint32_t type, const std::string& payload) {
@@ -45,7 +45,7 @@ void Load::run(int number) {
     try {
       talk(sockets_.at(random() % sockets_.size()), random,
            histories_.at(static_cast<std::size_t>(number)));
-    } catch (const support::WireError&) {  // nobody serves there, or not any more
+    } catch (const support::WireError&) {  // this host is not, or is no longer, the leader
       std::this_thread::sleep_for(std::chrono::milliseconds(5));
     }
   }
@@ -59,7 +59,7 @@ void Load::talk(const std::string& socket, std::mt19937& random, std::vector<Ope
     each.begin = steady_ns();
     if (each.is_write) {
       each.value = ++next_value_;
-      history.push_back(each);  // it may happen, whether an answer comes or not
+      history.push_back(each);  // the write may take effect even if no reply arrives
       const auto reply =
           ask(client, support::kWrite, support::zstrings({path}) + std::to_string(each.value));
       if (reply.is_error()) throw support::WireError(reply.error());

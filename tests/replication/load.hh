@@ -1,4 +1,5 @@
-// Clients of a shared store that write down what they asked and what they were told.
+// A load generator for an HA store. Its clients record their requests and replies for the
+// linearizability checker.
 #pragma once
 
 #include <atomic>
@@ -12,18 +13,21 @@
 
 namespace vxs::test {
 
-// Nanoseconds of the clock that histories use.
+// Returns the current time in nanoseconds on the clock used for Operation::begin and
+// Operation::end.
 std::int64_t steady_ns();
 
 class Load {
  public:
-  // Each client asks any of these sockets, one that served before, too.
+  // Starts one thread per client. Each client repeatedly connects to a random one of `sockets`,
+  // including those of previous leaders.
   Load(std::vector<std::string> sockets, int clients);
   ~Load() { (void)stop(); }
 
-  // When the newest write that was answered had begun.
+  // Returns the start time of the most recently started write that has been acknowledged.
   [[nodiscard]] std::int64_t newest_write() const { return newest_write_; }
-  // Ends the clients. REQUIRES: nobody hangs any more, or it waits for him.
+  // Stops the clients and returns their combined history. REQUIRES: no host is still hung;
+  // otherwise this call may block until the host resumes.
   std::vector<Operation> stop();
 
  private:

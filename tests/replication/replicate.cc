@@ -32,13 +32,13 @@ Ended run_program(const std::vector<std::string>& arguments) {
   command.env = environment();
   support::ChildProcess child(command);
   const auto status = child.wait(support::kPatience);
-  if (!status) throw std::runtime_error(arguments.front() + " does not end");
+  if (!status) throw std::runtime_error(arguments.front() + " did not exit in time");
   return {WIFEXITED(*status) ? WEXITSTATUS(*status) : 128 + WTERMSIG(*status),
           support::contents(dir.path() + "/out"), support::contents(dir.path() + "/err")};
 }
 
 bool is_late(const std::string& error) {
-  // The words of gRPC here, and those of the server.
+  // The gRPC client and the etcd server capitalise this error differently.
   return error.find("Deadline Exceeded") != std::string::npos ||
          error.find("deadline exceeded") != std::string::npos;
 }

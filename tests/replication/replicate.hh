@@ -1,4 +1,4 @@
-// Runs the vxenstored-replicate of this build.
+// Helpers for running vxenstored-replicate and other programs from the build tree.
 #pragma once
 
 #include <chrono>
@@ -14,20 +14,24 @@ struct Ended {
   std::string out, err;
 };
 
-// To its end, with a PATH that has the programs of this build. The first argument is the program.
+// Runs a program to completion, with the build tree's programs on PATH. The first argument is the
+// program. Throws std::runtime_error if the program does not exit in time.
 Ended run_program(const std::vector<std::string>& arguments);
-// Whether an error says that etcd missed the 0.3 s of a call, as it may on a busy machine.
+// Returns whether `error` reports that an etcd call exceeded its 0.3 s deadline, which can happen
+// on a loaded machine.
 bool is_late(const std::string& error);
-// run_program() for a command of `fleet`, which runs again if it gave up because etcd was late.
+// Like run_program(), for a `fleet` command. Retries the command if it fails with an etcd timeout.
 Ended run_fleet(const std::vector<std::string>& arguments);
-// In the background, with the same PATH, and with stdout and stderr in a file.
+// Starts a program in the background with the same PATH. Its stdout and stderr go to the file
+// `output`.
 support::ChildProcess start_program(const std::vector<std::string>& arguments,
                                     const std::string& output);
 
-// "vxenstored-replicate --config /dev/null --etcd … --name host", and then `more`.
+// Returns the command line "vxenstored-replicate --config /dev/null --name HOST --etcd ...",
+// followed by `extra_args`.
 std::vector<std::string> replicate(const std::vector<std::string>& etcd, const std::string& host,
                                    const std::vector<std::string>& more);
-// The same in the background, logging to a file.
+// Starts that command in the background, logging to the file `output`.
 support::ChildProcess start_replicate(const std::vector<std::string>& etcd, const std::string& host,
                                       const std::vector<std::string>& more,
                                       const std::string& output);

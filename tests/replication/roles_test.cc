@@ -1,4 +1,5 @@
-// Certificates and roles, as docs/how-to/replication.md sets them up: its commands are run here.
+// Runs the commands from docs/how-to/replication.md that set up certificates and etcd roles, and
+// checks the resulting permissions.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -17,7 +18,8 @@ namespace {
 using support::eventually;
 using testing::HasSubstr;
 
-// The commands that the manual has from this text on, with this machine in the place of etcd's.
+// Returns the first code block after `text` in the guide, with the example etcd endpoint replaced
+// by `address` and its IP address by localhost.
 std::string commands_after(const std::string& text, const std::string& address) {
   static const std::string page =
       support::contents(support::required_env("VXS_SOURCE_DIR") + "/docs/how-to/replication.md");
@@ -43,7 +45,7 @@ class Roles : public testing::Test {
   support::TempDir dir_;
 };
 
-TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
+TEST_F(Roles, DocumentedSetupRestrictsHostToItsOwnKeys) {
   const Ended made = shell(commands_after("**2. Certificates**", ""));
   ASSERT_EQ(made.exit_code, 0) << made.err;
   const auto pem = [&](const char* name) { return dir_.path() + "/" + name; };
@@ -65,7 +67,7 @@ TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
   EXPECT_TRUE(eventually([&] { return fleet("operator").out.find("host-a") != std::string::npos; }))
       << support::contents(pem("a"));
 
-  // Another host's name, and the list of all.
+  // A host can neither use another host's name nor list all stores.
   const auto other =
       start_replicate(etcd.addresses(), "host-b", as("host-a", {"mirror"}), pem("b"));
   EXPECT_TRUE(eventually([&] { return !support::contents(pem("b")).empty(); }));
@@ -76,7 +78,7 @@ TEST_F(Roles, OfTheManualLetAHostChangeWhatIsItsOwnAndNothingElse) {
   EXPECT_EQ(all.exit_code, 3);
   EXPECT_THAT(all.err, HasSubstr("permission denied for /vxs/store/."));
 
-  // One who only reads cannot make a store.
+  // A read-only user cannot create a store.
   const auto written =
       start_replicate(etcd.addresses(), "host-c", as("operator", {"mirror"}), pem("c"));
   EXPECT_TRUE(eventually([&] { return !support::contents(pem("c")).empty(); }));

@@ -12,7 +12,7 @@
 namespace vxs::test {
 namespace {
 
-// A process and all below it.
+// Returns `root` and all of its descendants, in breadth-first order.
 std::vector<pid_t> family(pid_t first) {
   std::vector<pid_t> all{first};
   for (std::size_t i = 0; i < all.size(); ++i) {

@@ -1,5 +1,5 @@
-// A host that may serve a shared store: a replicator with directories of its own, and a wire to
-// each member of etcd.
+// A test host that can serve an HA store. It runs a replicator with private directories, and
+// connects to each etcd member through a TcpProxy so that tests can partition it.
 #pragma once
 
 #include <functional>
@@ -17,7 +17,8 @@ namespace vxs::test {
 
 class SharedHost {
  public:
-  // Starts it, after `prepare` has been called. `arguments` are more options of `serve`.
+  // Calls `prepare`, if given, and then starts the replicator. `arguments` are additional options
+  // for `serve`.
   SharedHost(const EtcdCluster& etcd, std::string name, std::vector<std::string> arguments = {},
              const std::function<void(const SharedHost&)>& prepare = {});
   ~SharedHost();
@@ -29,14 +30,15 @@ class SharedHost {
   [[nodiscard]] std::string log() const;
   [[nodiscard]] support::ChildProcess& replicator() { return *replicator_; }
 
-  // Ends what is left, and starts the replicator.
+  // Starts the replicator, killing the previous one if it is still running.
   void start();
-  // SIGKILL to the replicator, the supervisor and the daemon.
+  // Sends SIGKILL to the replicator, the supervisor and the daemon.
   void kill_all();
-  // To all three.
+  // Sends a signal to the replicator, the supervisor and the daemon.
   void signal_all(int number) const;
-  // The daemon that serves; 0: none.
+  // Returns the pid of the daemon, or 0 if it is not running.
   [[nodiscard]] pid_t daemon() const;
+  // Blocks all traffic to and from etcd until heal_partition() is called.
   void cut_off();
   void connect();
 

@@ -1,5 +1,5 @@
-// A store that hosts share, with real daemons and a real etcd of three members: whatever dies,
-// hangs or is cut off, nothing acknowledged is lost and no old value is read.
+// Tests the HA store with real daemons and a real etcd of up to three members. Crashes, hangs and
+// network partitions must never lose an acknowledged write or cause a stale read.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -26,12 +26,12 @@ using support::eventually;
 using support::zstrings;
 using testing::HasSubstr;
 
-// A small one is soon full.
+// A small quota, so that the database fills up quickly.
 const std::vector<std::string> kSmall{"--quota-backend-bytes", "8388608"};
 const std::vector<std::string> kQuickElections{
     "--election-timeout", "500", "--heartbeat-interval", "50", "--quota-backend-bytes", "16777216"};
 
-// "" if nobody answers.
+// Returns an empty string if the host is not serving.
 std::string read(const SharedHost& host, const std::string& path) {
   try {
     support::WireClient client(host.socket());
@@ -49,7 +49,7 @@ bool write(const SharedHost& host, const std::string& path, const std::string& v
   }
 }
 
-TEST(SharedStore, MovesInOrderWithAllThatWasWritten) {
+TEST(SharedStore, GracefulFailoverPreservesAllWrites) {
   EtcdCluster etcd(1);
   SharedHost a(etcd, "a");
   ASSERT_TRUE(eventually([&] { return write(a, "/ha/web1", "config"); })) << a.log();
@@ -57,16 +57,16 @@ TEST(SharedStore, MovesInOrderWithAllThatWasWritten) {
   const std::int64_t begin = steady_ns();
   a.replicator().signal(SIGTERM);
   ASSERT_TRUE(eventually([&] { return read(b, "/ha/web1") == "config"; })) << a.log() << b.log();
-  fmt::print("moved after {} ms\n", (steady_ns() - begin) / 1'000'000);
+  fmt::print("failover took {} ms\n", (steady_ns() - begin) / 1'000'000);
   EXPECT_EQ(a.replicator().wait(support::kPatience), 0) << a.log();
-  // And back, to a host whose directory has an old journal.
+  // Fail back to the first host, whose directory contains an outdated journal.
   ASSERT_TRUE(write(b, "/ha/web1", "new"));
   a.start();
   b.replicator().signal(SIGTERM);
   ASSERT_TRUE(eventually([&] { return read(a, "/ha/web1") == "new"; })) << a.log() << b.log();
 }
 
-TEST(SharedStore, AReplicatorOrADaemonThatDiesIsStartedAgainOnItsHost) {
+TEST(SharedStore, RecoversOnSameHostAfterDaemonOrReplicatorCrash) {
   EtcdCluster etcd(1);
   SharedHost a(etcd, "a");
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
@@ -77,13 +77,13 @@ TEST(SharedStore, AReplicatorOrADaemonThatDiesIsStartedAgainOnItsHost) {
     EXPECT_EQ(client.call(support::kRead, zstrings({"/a"})).payload, "1") << a.log();
     EXPECT_NE(a.daemon(), daemon);
   }
-  a.replicator().kill9();  // the daemon goes with it
+  a.replicator().kill9();  // this also terminates the daemon
   a.start();
   ASSERT_TRUE(eventually([&] { return read(a, "/a") == "1"; })) << a.log();
   EXPECT_TRUE(write(a, "/a", "2"));
 }
 
-TEST(SharedStore, AnEmptiedEtcdIsRefusedAndPutAgain) {
+TEST(SharedStore, StopsServingAndSuggestsBootstrapIfEtcdIsWiped) {
   EtcdCluster etcd(1);
   SharedHost a(etcd, "a");
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
@@ -96,7 +96,7 @@ TEST(SharedStore, AnEmptiedEtcdIsRefusedAndPutAgain) {
   EXPECT_EQ(read(a, "/a"), "");
 }
 
-TEST(SharedStore, ADamagedJournalIsNotServedAndNotChanged) {
+TEST(SharedStore, CorruptJournalIsNeitherServedNorModified) {
   EtcdCluster etcd(1);
   SharedHost a(etcd, "a");
   ASSERT_TRUE(eventually([&] { return write(a, "/a", std::string(3000, 'x')); })) << a.log();
@@ -107,7 +107,7 @@ TEST(SharedStore, ADamagedJournalIsNotServedAndNotChanged) {
       .from = replication::journal_prefix("ha"),
       .to = replication::end_of_prefix(replication::journal_prefix("ha"))};
   auto damaged = client->read(journal)->keys;
-  // The middle of the large value, whose record is not the last one.
+  // Corrupt the middle of the large value, whose record is not the last one in the journal.
   for (auto& piece : damaged) {
     const std::size_t at = piece.value.find(std::string(1000, 'x'));
     if (at != std::string::npos) piece.value[at + 500] = 'y';
@@ -123,7 +123,7 @@ TEST(SharedStore, ADamagedJournalIsNotServedAndNotChanged) {
   ASSERT_TRUE(eventually(
       [&] { return b.log().find("waiting 1 minute before exiting") != std::string::npos; }));
   EXPECT_EQ(read(b, "/a"), "");
-  // But for a segment's published length, which is in its first piece.
+  // Compare the journals, ignoring each segment's published length, which is in its first chunk.
   const auto contents = [](std::vector<replication::KeyValue> pieces) {
     std::map<std::string, std::string> result;
     for (auto& piece : pieces) {
@@ -135,9 +135,10 @@ TEST(SharedStore, ADamagedJournalIsNotServedAndNotChanged) {
   EXPECT_TRUE(contents(client->read(journal)->keys) == contents(damaged)) << b.log();
 }
 
-// The timer on each host does this. A candidate has other commits than the writer only if it
-// learnt too late of some; that it is another machine, with a boot of its own, changes none.
-TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
+// In production, a timer runs the archive script on each host. A candidate's commits differ from
+// the leader's only if it fetched some of them too late. A different host name or boot ID must not
+// change any commit.
+TEST(SharedStore, HistoryContinuesWithSameCommitsAfterFailover) {
   EtcdCluster etcd(1);
   const support::TempDir dir;
   const std::string server = dir.path() + "/server.git";
@@ -154,7 +155,8 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
                         support::required_env("VXS_SOURCE_DIR") + "/systemd/vxenstored-archive"});
   };
   ASSERT_EQ(git(server, {"init", "--quiet", "--bare"}).exit_code, 0);
-  // The store moves only when its writer resigns, also if a busy machine makes that one silent.
+  // Use a long TTL so that failover happens only when the leader resigns, even if a loaded machine
+  // delays its heartbeats.
   const std::vector<std::string> patient{"--ttl-ms", "10000"};
   SharedHost a(etcd, "a", patient);
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
@@ -173,7 +175,7 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
 
   EXPECT_EQ(archive(a).err, "");
   EXPECT_EQ(archive(b).err, "");
-  const std::string fetched = newest(b);  // now, because b writes as soon as a has stopped
+  const std::string fetched = newest(b);  // read it now: b starts committing once a stops
   EXPECT_EQ(fetched, newest(a));
   for (int i = 0; i < 20; ++i) ASSERT_TRUE(write(a, "/a", std::to_string(i)));
   a.replicator().signal(SIGTERM);
@@ -188,7 +190,7 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
   EXPECT_EQ(git(history(b), {"merge-base", "--is-ancestor", last, "main"}).exit_code, 0)
       << git(history(b), {"log", "--all", "--format=fuller"}).out;
 
-  // And back: the first host is a candidate now.
+  // Reverse the roles: the first host is now the candidate.
   a.start();
   EXPECT_EQ(archive(b).err, "");
   EXPECT_EQ(archive(a).err, "");
@@ -196,13 +198,13 @@ TEST(SharedStore, HistoryGoesOnAtACandidateWithTheSameCommits) {
   EXPECT_EQ(git(server, {"for-each-ref", "--format=%(refname)"}).out, "refs/heads/main\n");
 }
 
-// Of `vxs status --all`.
+// Runs `vxs status --all` for the host.
 Ended status(const SharedHost& host) {
   return run_program({"env", "XENSTORED_PATH=" + host.socket(), "vxs", "--state-dir",
                       host.state_dir(), "status", "--all"});
 }
 
-TEST(SharedStore, WhileEtcdIsFullAnswersWaitAndPeopleAreToldWhatToDo) {
+TEST(SharedStore, HoldsRepliesAndLogsRemedyWhileEtcdIsFull) {
   EtcdCluster etcd(1, kSmall);
   SharedHost a(etcd, "a");
   ASSERT_TRUE(eventually([&] { return write(a, "/a", "1"); })) << a.log();
@@ -220,7 +222,7 @@ TEST(SharedStore, WhileEtcdIsFullAnswersWaitAndPeopleAreToldWhatToDo) {
       {.type = support::kWrite, .req_id = 7, .tx_id = 0, .payload = zstrings({"/a"}) + "2"});
   ASSERT_TRUE(eventually([&] { return a.log().find("etcdctl alarm disarm") != std::string::npos; }))
       << a.log();
-  // The status has the error of the newest call, for which etcd may have been late.
+  // The status shows the error of the most recent call, which may be a timeout, so retry.
   Ended bad;
   eventually([&] {
     bad = status(a);
@@ -241,7 +243,7 @@ struct Faults {
     for (const char* name : {"a", "b", "c"})
       hosts.push_back(std::make_unique<SharedHost>(etcd, name));
   }
-  // The one that the key names.
+  // Returns the host that is serving according to the leader key, or nullptr.
   SharedHost* writer() {
     const auto page = client->read({.from = replication::writer_key_name("ha")});
     if (!page || page->keys.empty()) return nullptr;
@@ -268,14 +270,14 @@ struct Faults {
 
 struct Fault {
   const char* name;
-  bool kills_host = false, kills_leader = false;  // of etcd
+  bool kills_host = false, kills_leader = false;
   bool fills_etcd = false;
   void (*strike)(SharedHost&) = [](SharedHost&) {};
 };
 const Fault kFaults[]{
     {.name = "leader killed", .kills_host = true},
     {.name = "leader hangs", .strike = [](SharedHost& host) { host.signal_all(SIGSTOP); }},
-    {.name = "leader cut off", .strike = [](SharedHost& host) { host.cut_off(); }},
+    {.name = "leader partitioned", .strike = [](SharedHost& host) { host.cut_off(); }},
     {.name = "etcd's leader killed", .kills_leader = true},
     {.name = "replicator hangs",
      .strike = [](SharedHost& host) { host.replicator().signal(SIGSTOP); }},
@@ -283,17 +285,18 @@ const Fault kFaults[]{
     {.name = "etcd full", .fills_etcd = true},
 };
 
-// Nobody is told anything new meanwhile. Returns when there is room again.
+// Fills etcd, checks that no new write is acknowledged while it is full, and then reclaims the
+// space.
 void fill_for_a_while(const EtcdCluster& etcd, const Load& load) {
   etcd.fill();
-  std::this_thread::sleep_for(std::chrono::milliseconds(300));  // until each member knows
+  std::this_thread::sleep_for(std::chrono::milliseconds(300));  // let all members see the alarm
   const std::int64_t begin = steady_ns();
   std::this_thread::sleep_for(std::chrono::milliseconds(700));
-  EXPECT_LT(load.newest_write(), begin) << "a write was answered that etcd did not take";
+  EXPECT_LT(load.newest_write(), begin) << "a write was acknowledged although etcd was full";
   etcd.make_room();
 }
 
-TEST(SharedStore, FaultsLoseNothingAndShowNoOldValue) {
+TEST(SharedStore, StaysLinearizableUnderFaults) {
   const char* const wanted = std::getenv("VXS_FAULTS");
   const std::size_t faults =
       wanted == nullptr ? 2 * std::size(kFaults) : std::strtoull(wanted, nullptr, 10);
@@ -328,7 +331,7 @@ TEST(SharedStore, FaultsLoseNothingAndShowNoOldValue) {
   fmt::print("{} operations\n", history.size());
   for (auto& [name, times] : silent_ms) {
     std::sort(times.begin(), times.end());
-    fmt::print("{}: served again after {} ms (median), {} ms (longest of {})\n", name,
+    fmt::print("{}: recovered after {} ms (median), {} ms (maximum of {})\n", name,
                times[times.size() / 2], times.back(), times.size());
   }
 }

@@ -29,7 +29,7 @@ constexpr std::size_t kRecordsOfSegment = 8;
 
 struct World;
 
-// A store of two registers, with a journal of the real shape.
+// A simulated daemon that stores two registers and writes a journal with the real file layout.
 class Daemon {
  public:
   Daemon(World& world, store::Env& env) : world_(world), env_(env), journal_(env, "/d") {
@@ -38,7 +38,7 @@ class Daemon {
 
   void request(int key, bool is_write);
   void grant(const Grant& grant);
-  // Answers what may leave at this time of the host's clock.
+  // Sends the held replies that the lease permits at `local_now`, the time on the host's clock.
   void release(Time local);
   void end();
   [[nodiscard]] Seq last() const { return seq_; }
@@ -70,8 +70,8 @@ struct SimulatedHost {
   std::optional<WriterKey> note;
   std::optional<Writer> writer;
   std::unique_ptr<Daemon> daemon;
-  std::uint64_t life = 0;      // of the replicator; events of an earlier one are void
-  std::uint64_t question = 0;  // an answer to an earlier one is void
+  std::uint64_t life = 0;      // incremented on each kill, which cancels pending events
+  std::uint64_t question = 0;  // replies to earlier requests are ignored
   Time cut_off_until{}, hangs_until{};
 };
 
@@ -80,7 +80,8 @@ struct World {
 
   Outcome run();
   void at(Time when, std::function<void()> what) { events.push({when, ++count, std::move(what)}); }
-  // In the host's own time, after what hangs goes on.
+  // Schedules an event on `host`. It is postponed while the host hangs, and cancelled if the
+  // replicator is killed first.
   void on(SimulatedHost& host, Time when, std::function<void()> what);
   Time span(std::int64_t from_ms, std::int64_t to_ms) {
     return Time(from_ms * 1000 +
@@ -128,8 +129,8 @@ struct World {
   std::uint64_t count = 0, next_value = 0;
   FakeEtcd etcd;
   Time etcd_away_until{};
-  // Behind a write that is not safe all reads wait: where there are few, more of them could be
-  // wrong.
+  // Vary the share of writes. Every read waits behind a write that is not yet durable, so runs with
+  // few writes have more reads that could be stale.
   unsigned write_percent = static_cast<unsigned>(5 + random() % 45);
   std::array<SimulatedHost, kHosts> hosts;
   std::vector<Operation> history;
@@ -156,7 +157,7 @@ void Daemon::recover() {
     const auto covered = store::parse_checkpoint_name(name);
     const std::string file = *env_.read_file("/d/" + name);
     if (covered) {
-      if (file.size() != kCheckpointBytes) world_.fail("a checkpoint is damaged");
+      if (file.size() != kCheckpointBytes) world_.fail("a checkpoint is corrupt");
       for (std::size_t key = 0; key < kKeys; ++key) {
         values_[key] = store::load_le<std::uint64_t>(file.data() + store::kIdentityBytes + key * 8);
       }
@@ -171,13 +172,13 @@ void Daemon::recover() {
       at += store::framed_bytes(frame);
       const Seq seq = store::load_le<Seq>(frame + 8);
       if (seq <= seq_) continue;
-      if (seq != seq_ + 1) world_.fail("the journal has a hole");
+      if (seq != seq_ + 1) world_.fail("the journal has a gap");
       seq_ = seq;
       values_.at(store::load_le<std::uint64_t>(frame + 24)) =
           store::load_le<std::uint64_t>(frame + 32);
     }
   }
-  records_ = kRecordsOfSegment;  // each start begins a segment
+  records_ = kRecordsOfSegment;  // start a new segment after every restart
 }
 
 void Daemon::request(int key, bool is_write) {
@@ -198,7 +199,8 @@ void Daemon::request(int key, bool is_write) {
   waiting_.push_back({operation, seq_});
 }
 
-// Only of what is safe, as the daemon does; what the one before covers goes.
+// Like the real daemon, checkpoints only durable state, and deletes the segments that the previous
+// checkpoint covers.
 void Daemon::checkpoint() {
   if (grant_.seq < seq_ || seq_ <= covered_) return;
   for (const std::string& name : names_in(env_, "/d")) {
@@ -219,7 +221,7 @@ void Daemon::checkpoint() {
 }
 
 void Daemon::grant(const Grant& grant) {
-  if (grant.seq > seq_) world_.fail("a grant is of another store");
+  if (grant.seq > seq_) world_.fail("the lease covers records that this daemon does not have");
   grant_ = grant;
 }
 
@@ -242,10 +244,10 @@ void Daemon::end() {
 }
 
 void World::on(SimulatedHost& host, Time when, std::function<void()> what) {
-  at(when, [this, &host, life = host.life, what = std::move(what)] {
-    if (host.life != life) return;
-    if (now < host.hangs_until) return on(host, host.hangs_until, what);
-    what();
+  at(when, [this, &host, generation = host.life, callback = std::move(what)] {
+    if (host.life != generation) return;
+    if (now < host.hangs_until) return on(host, host.hangs_until, callback);
+    callback();
   });
 }
 
@@ -274,7 +276,7 @@ void World::step(SimulatedHost& host) {
   std::visit([&](auto& each) { carry_out(host, each); }, action);
 }
 
-// What the driver does after each answer.
+// Updates the daemon after each reply from etcd, as the real driver does.
 void World::progress(SimulatedHost& host) {
   if (!host.writer->is_serving()) return;
   if (!host.daemon) {
@@ -293,8 +295,8 @@ void World::carry_out(SimulatedHost& host, const Wait& wait) {
   on(host, until, [this, &host] { step(host); });
 }
 
-// `question` is asked when the request arrives, if it does. An answer after the client's patience
-// is as good as none.
+// Simulates one call to etcd. `execute` runs when the request arrives, unless it is lost. If no
+// reply arrives before the client's timeout, the host receives `timeout_reply` instead.
 template <typename Answer>
 void World::ask(SimulatedHost& host, std::function<Answer()> question, Answer lost) {
   const Time sent = local(host);
@@ -315,11 +317,11 @@ void World::ask(SimulatedHost& host, std::function<Answer()> question, Answer lo
       std::max(now + (chance(3) ? span(100, 2000) : Time(200 + random() % 5000)), etcd_away_until);
   if (arrives >= late) miss();
   const bool is_doubled = chance(1);
-  at(arrives, [this, &host, question = std::move(question), answer, miss, is_doubled,
-               is_late = arrives >= late, life = host.life] {
-    const Answer what = question();
-    if (is_doubled) (void)question();
-    if (life != host.life || is_late) return;
+  at(arrives, [this, &host, execute = std::move(question), answer, miss, is_doubled,
+               timed_out = arrives >= late, generation = host.life] {
+    const Answer what = execute();
+    if (is_doubled) (void)execute();
+    if (generation != host.life || timed_out) return;
     if (now < host.cut_off_until || chance(1)) return miss();
     on(host, now + Time(200 + random() % 3000), [answer, what] { answer(what); });
   });
@@ -356,22 +358,22 @@ void World::carry_out(SimulatedHost& host, const Stop& /*stop*/) {
 }
 void World::carry_out(SimulatedHost& /*host*/, const Refuse& refuse) { fail(refuse.why); }
 void World::carry_out(SimulatedHost& /*host*/, const End& /*end*/) {
-  fail("a writer ended by itself");
+  fail("a replicator exited unexpectedly");
 }
 
 void World::fault() {
   std::size_t victim = random() % kHosts;
-  for (std::size_t i = 0; i < kHosts; ++i) {  // rather one that serves
+  for (std::size_t i = 0; i < kHosts; ++i) {  // prefer a host that is serving
     if (hosts.at(i).daemon && chance(60)) victim = i;
   }
   SimulatedHost& host = hosts.at(victim);
   const Time until = now + span(50, 2500);
   switch (random() % 6) {
-    case 0:  // the replicator, and its daemon with it
+    case 0:  // the replicator crashes, which also kills its daemon
       kill(host);
       on(host, now + span(1, 1500), [this, &host] { start(host); });
       break;
-    case 1:  // the host: its memory is gone
+    case 1:  // the host crashes and loses its journal
       kill(host);
       host.env = {};
       host.note.reset();
@@ -384,12 +386,12 @@ void World::fault() {
     case 4:
       host.cut_off_until = until;
       break;
-    default:  // etcd elects a leader
+    default:  // etcd is unavailable during a leader election
       etcd_away_until = now + span(50, 1500);
   }
 }
 
-// Connected to any daemon there is, the former writer's too.
+// Sends one request to the daemon of a random host, which may be a previous leader.
 void World::client() {
   SimulatedHost& host = hosts.at(random() % kHosts);
   if (host.daemon && now >= host.hangs_until) {

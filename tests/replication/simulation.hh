@@ -1,6 +1,6 @@
-// Replicators on several hosts with one etcd, in a time of their own: everything that happens
-// follows from a number. Messages are lost, late and doubled; hosts hang, die and are cut off;
-// clocks differ.
+// A deterministic simulation of replicators on several hosts that share one etcd. It runs in
+// virtual time, and every event is derived from a seed. Messages are lost, delayed and duplicated;
+// hosts hang, crash and are partitioned; and clocks have different offsets and rates.
 #pragma once
 
 #include <cstdint>
@@ -13,14 +13,15 @@ namespace vxs::test {
 
 struct Schedule {
   std::uint64_t seed = 0;
-  // What the daemon does without: to see that the checker finds it.
+  // Make the simulated daemon skip one of its lease checks, to verify that the checker detects the
+  // resulting violations.
   bool ignores_until = false, ignores_seq = false;
 };
 
 struct Outcome {
-  std::string violation;  // of linearizability, or of what a daemon may find in a journal; "": none
+  std::string violation;  // a linearizability violation or journal inconsistency; empty if none
   std::size_t answered = 0, takeovers = 0;
-  bool is_served = false;  // some time after the last fault
+  bool is_served = false;  // whether requests were being served again after the last fault
 };
 
 Outcome simulate(const Schedule& schedule);

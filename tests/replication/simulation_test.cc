@@ -1,4 +1,4 @@
-// A shared store's writers under every fault there is: see simulation.hh.
+// Runs the replicators of an HA store through many simulated fault schedules. See simulation.hh.
 #include "tests/replication/simulation.hh"
 
 #include <gmock/gmock.h>
@@ -18,12 +18,12 @@ std::uint64_t schedules() {
 #endif
 }
 
-/// A fifth of the schedules each, so that ctest can run them side by side.
+/// The schedules are split into this many parts, which ctest can run in parallel.
 constexpr std::uint64_t kParts = 5;
 class Schedules : public testing::TestWithParam<std::uint64_t> {};
 INSTANTIATE_TEST_SUITE_P(Simulation, Schedules, testing::Range<std::uint64_t>(0, kParts));
 
-TEST_P(Schedules, NoAnswerIsEverWrong) {
+TEST_P(Schedules, RepliesAreLinearizable) {
   const std::uint64_t count = schedules() / kParts;
   std::size_t answered = 0, takeovers = 0, served = 0;
   for (std::uint64_t seed = GetParam() * count + 1; seed <= (GetParam() + 1) * count; ++seed) {
@@ -33,15 +33,14 @@ TEST_P(Schedules, NoAnswerIsEverWrong) {
     takeovers += outcome.takeovers;
     served += outcome.is_served;
   }
-  RecordProperty("answered", std::to_string(answered));
-  std::printf("%zu answers, %zu takeovers, served at the end in %zu\n", answered, takeovers,
-              served);
+  RecordProperty("replies", std::to_string(answered));
+  std::printf("%zu replies, %zu failovers, %zu runs recovered\n", answered, takeovers, served);
   EXPECT_GT(takeovers, 2 * count);
   EXPECT_GT(served, count * 99 / 100);
 }
 
-// The checker finds what a daemon does wrong that answers when it may not.
-TEST(Simulation, WithoutTheGrantAnswersAreWrong) {
+// Validates the checker: it must find violations if the daemon replies without a valid lease.
+TEST(Simulation, CheckerDetectsIgnoredLease) {
   for (const Schedule& without : {Schedule{.ignores_until = true}, Schedule{.ignores_seq = true}}) {
     std::size_t found = 0;
     for (std::uint64_t seed = 1; seed <= 500; ++seed) {
@@ -49,7 +48,7 @@ TEST(Simulation, WithoutTheGrantAnswersAreWrong) {
       schedule.seed = seed;
       found += simulate(schedule).violation.empty() ? 0 : 1;
     }
-    std::printf("%zu of 500\n", found);
+    std::printf("%zu of 500 runs had a violation\n", found);
     EXPECT_GT(found, 3u);
   }
 }

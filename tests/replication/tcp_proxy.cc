@@ -31,7 +31,7 @@ int open_socket() {
   return fd;
 }
 
-// False: one of them ended.
+// Forwards the available data. Returns false if either socket has been closed.
 bool forward(int from, int to) {
   std::array<char, 65536> bytes;
   const ssize_t size = recv(from, bytes.data(), bytes.size(), 0);
@@ -52,7 +52,7 @@ TcpProxy::TcpProxy(const std::string& to)
   const sockaddr_in here = loopback(port);
   if (bind(listener_, reinterpret_cast<const sockaddr*>(&here), sizeof here) != 0 ||
       listen(listener_, 16) != 0) {
-    throw std::runtime_error("a proxy cannot listen");
+    throw std::runtime_error("cannot listen on the proxy's port");
   }
   address_ = fmt::format("http://127.0.0.1:{}", port);
   thread_ = std::thread([this] { run(); });
@@ -65,7 +65,7 @@ TcpProxy::~TcpProxy() {
 }
 
 void TcpProxy::run() {
-  // Each end stands beside its other one: 1 and 2, 3 and 4, …
+  // Entry 0 is the listener. The two sockets of a connection are adjacent: 1 and 2, 3 and 4, etc.
   std::vector<pollfd> ends{{.fd = listener_, .events = POLLIN, .revents = 0}};
   while (!ends_) {
     if (is_cut_) {
@@ -78,7 +78,7 @@ void TcpProxy::run() {
       if (ends[i].fd < 0 || ends[i].revents == 0 || forward(ends[i].fd, ends[other].fd)) continue;
       for (const std::size_t end : {i, other}) {
         close(ends[end].fd);
-        ends[end].fd = -1;  // poll() passes over it
+        ends[end].fd = -1;  // poll() ignores negative descriptors
       }
     }
     if (ends[0].revents == 0) continue;

@@ -1,5 +1,5 @@
-// A wire between a host and one member of etcd that can be cut: bytes then wait, as they do when a
-// switch dies. Nobody's connection is closed.
+// A TCP proxy between a host and one etcd member, used to simulate network partitions. While the
+// proxy is paused, data is held back and all connections stay open, as when a switch fails.
 #pragma once
 
 #include <atomic>
@@ -10,13 +10,14 @@ namespace vxs::test {
 
 class TcpProxy {
  public:
-  // To "http://127.0.0.1:PORT". Throws std::runtime_error.
+  // Starts forwarding to `target`, which has the form "http://127.0.0.1:PORT". Throws
+  // std::runtime_error.
   explicit TcpProxy(const std::string& to);
   ~TcpProxy();
   TcpProxy(const TcpProxy&) = delete;
   TcpProxy& operator=(const TcpProxy&) = delete;
 
-  // "http://127.0.0.1:PORT" of this end.
+  // Returns the proxy's own address, in the same form.
   [[nodiscard]] const std::string& address() const { return address_; }
   void cut() { is_cut_ = true; }
   void mend() { is_cut_ = false; }

@@ -1,4 +1,4 @@
-// What etcd is told of a host's VMs, and what a fleet's list makes of it.
+// Tests how VmList publishes a host's VMs to etcd, and how the fleet's VM list is evaluated.
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
@@ -23,7 +23,7 @@ std::string json(const std::string& name, std::uint32_t domid, const std::string
 
 class VmListTest : public testing::Test {
  protected:
-  // What etcd has after all that the list wants to change; in how many transactions.
+  // Applies all pending changes of `list` to `etcd_`. Returns the number of transactions needed.
   int commit(VmList& list) {
     int transactions = 0;
     for (Batch batch = list.next(); !batch.empty(); batch = list.next(), ++transactions) {
@@ -47,7 +47,7 @@ class VmListTest : public testing::Test {
   VmList list_{"a", "boot1"};
 };
 
-TEST_F(VmListTest, TellsOfVmsThatComeChangeAndGo) {
+TEST_F(VmListTest, PublishesAddedRenamedAndRemovedVms) {
   list_.adopt({});
   list_.update({{5, web(1)}, {6, web(2, "db")}}, "t1");
   commit(list_);
@@ -64,7 +64,7 @@ TEST_F(VmListTest, TellsOfVmsThatComeChangeAndGo) {
   EXPECT_EQ(commit(list_), 0);
 }
 
-TEST_F(VmListTest, AVmWhoseUuidChangesIsListedOnceAndKeepsItsStartTime) {
+TEST_F(VmListTest, UuidChangeReplacesEntryAndKeepsStartTime) {
   list_.adopt({});
   list_.update({{5, web(1)}}, "t1");
   commit(list_);
@@ -74,10 +74,10 @@ TEST_F(VmListTest, AVmWhoseUuidChangesIsListedOnceAndKeepsItsStartTime) {
   EXPECT_EQ(value(uuid(2)), json("web", 5, "t1"));
 }
 
-TEST_F(VmListTest, AVmThatRestartsIsNewAndADomainWithoutVmIsNone) {
+TEST_F(VmListTest, RestartResetsStartTimeAndNonVmDomainsAreIgnored) {
   list_.adopt({});
   list_.update({{5, web(1)}}, "t1");
-  // For a moment both are there.
+  // The old and new domains exist together briefly.
   list_.update({{5, web(1)}, {7, web(1)}, {8, {.vm = "/vm/x", .nodes = {}}}, {9, {}}}, "t2");
   list_.update({{7, web(1)}}, "t3");
   commit(list_);
@@ -85,20 +85,20 @@ TEST_F(VmListTest, AVmThatRestartsIsNewAndADomainWithoutVmIsNone) {
   EXPECT_THAT(etcd_, SizeIs(2));
 }
 
-TEST_F(VmListTest, AReplicatorThatStartsAgainKeepsWhatIsTrue) {
+TEST_F(VmListTest, ReplicatorRestartKeepsEntriesOfRunningVms) {
   list_.adopt({});
   list_.update({{5, web(1)}, {6, web(2)}}, "t1");
   commit(list_);
   VmList next("a", "boot1");
   next.adopt(keys());
-  EXPECT_EQ(commit(next), 0);  // Xenstore has not answered yet
+  EXPECT_EQ(commit(next), 0);  // the domains have not been read yet
   next.update({{5, web(1)}}, "t2");
   commit(next);
   EXPECT_EQ(value(uuid(1)), json("web", 5, "t1"));
   EXPECT_EQ(value(uuid(2)), "none");
 }
 
-TEST_F(VmListTest, WhatRanBeforeTheHostStartedBecomesOneList) {
+TEST_F(VmListTest, RebootMovesPreviousVmsToLastBootKey) {
   list_.adopt({});
   list_.update({{5, web(1)}, {6, web(2, "db")}}, "t1");
   commit(list_);
@@ -118,7 +118,7 @@ TEST_F(VmListTest, WhatRanBeforeTheHostStartedBecomesOneList) {
   third.update({{1, web(2, "db")}}, "t5");
   commit(third);
   EXPECT_EQ(value("last-boot"), list);
-  // A boot in which nothing ran is told as such.
+  // A boot during which no VM ran is recorded as an empty list.
   third.update({}, "t6");
   commit(third);
   VmList fourth("a", "boot3");
@@ -127,7 +127,7 @@ TEST_F(VmListTest, WhatRanBeforeTheHostStartedBecomesOneList) {
   EXPECT_THAT(parse_last_boot(value("last-boot"))->vms, IsEmpty());
 }
 
-TEST_F(VmListTest, TellsOfTheXenstoreDaemonWhenSomethingChanges) {
+TEST_F(VmListTest, PublishesXenstoreStatusOnlyWhenChanged) {
   list_.adopt({});
   const XenstoreNote silent{.version = "0.1.0", .silent_since = "t1"};
   list_.update(silent);
@@ -143,7 +143,7 @@ TEST_F(VmListTest, TellsOfTheXenstoreDaemonWhenSomethingChanges) {
   EXPECT_EQ(parse_xenstore("[7]"), XenstoreNote{});
 }
 
-TEST_F(VmListTest, AnEmptiedEtcdGetsAllAgainInPortions) {
+TEST_F(VmListTest, RepublishesInBatchesAfterEtcdIsWiped) {
   list_.adopt({});
   Domains domains;
   for (int i = 1; i <= 250; ++i) domains[static_cast<std::uint32_t>(i)] = web(i);
@@ -159,7 +159,7 @@ TEST_F(VmListTest, AnEmptiedEtcdGetsAllAgainInPortions) {
   EXPECT_THAT(etcd_, SizeIs(1));
 }
 
-TEST_F(VmListTest, KeysOfOthersAndBrokenOnesAreNoTrouble) {
+TEST_F(VmListTest, ToleratesUnknownAndMalformedKeys) {
   etcd_ = {{"/vxs/vm/a/" + uuid(1), "no JSON"},
            {"/vxs/vm/a/" + uuid(2), "[1]"},
            {"/vxs/vm/a/last-boot", "{}"},
@@ -172,7 +172,7 @@ TEST_F(VmListTest, KeysOfOthersAndBrokenOnesAreNoTrouble) {
   EXPECT_EQ(value("of a later version"), "x");
 }
 
-TEST_F(VmListTest, WhatAGuestWritesStaysAString) {
+TEST_F(VmListTest, EscapesGuestValuesAndLimitsLastBootSize) {
   VmEntry vm{.uuid = uuid(1), .domid = 5, .since = "t1", .nodes = {}};
   vm.nodes = {{"domid", "7"}, {"name", "a\"},\xff\x1b[31m\n"}};
   const auto back = parse_vm(vm.uuid, vm_to_json(vm));
@@ -197,7 +197,7 @@ VmEntry vm(int number, std::string name, std::string since) {
   return {.uuid = uuid(number), .domid = 5, .since = std::move(since), .nodes = {{"name", name}}};
 }
 
-TEST(FleetVms, OneVmOnTwoLiveHostsIsFoundUnlessItMigrates) {
+TEST(FleetVms, FindsDuplicateOnReachableHostsUnlessMigrating) {
   const VmEntry old = vm(1, "web", "2026-12-20T11:00:00Z");
   const VmEntry other = vm(1, "web", "2026-12-20T11:08:00Z");
   const auto found = find_double_starts(
@@ -209,14 +209,14 @@ TEST(FleetVms, OneVmOnTwoLiveHostsIsFoundUnlessItMigrates) {
   const auto none = [&](const FleetHost& second) {
     return find_double_starts({host("a", 1, {old}), second}).empty();
   };
-  EXPECT_TRUE(none(host("b", 60, {other})));  // dead
+  EXPECT_TRUE(none(host("b", 60, {other})));  // host b is unreachable
   EXPECT_TRUE(none(host("b", 1, {vm(1, "web", "2026-12-20T11:09:30Z")})));
   EXPECT_TRUE(none(host("b", 1, {vm(1, "web--incoming", other.since)})));
   EXPECT_TRUE(none(host("b", 1, {vm(1, "web--migratedaway", other.since)})));
   EXPECT_FALSE(none(host("b", 1, {other})));
 }
 
-TEST(FleetVms, APatternFitsNameOrUuid) {
+TEST(FleetVms, PatternMatchesNameOrUuid) {
   const VmEntry one = vm(1, "web-1", "");
   for (const std::string pattern : {"", "web-1", "web*", "*1", "00000000-*"}) {
     EXPECT_TRUE(fits(one, pattern)) << pattern;

@@ -1,4 +1,5 @@
-// The writer's decisions one by one, with an etcd that answers at once.
+// Unit tests of the Leader state machine, using an in-memory etcd that replies immediately. Also
+// tests the leader key format and the linearizability checker.
 #include "replication/writer/writer.hh"
 
 #include <gmock/gmock.h>
@@ -20,7 +21,7 @@ using testing::HasSubstr;
 
 constexpr Time kTtl = milliseconds(1000);
 
-// A host with a journal directory and a clock.
+// A simulated host with its own journal directory and clock.
 struct Host {
   explicit Host(FakeEtcd& cluster, std::string host_name)
       : etcd(cluster), name(std::move(host_name)) {}
@@ -38,8 +39,8 @@ struct Host {
   }
   void start() { writer.emplace(env, options()); }
 
-  // Does what the writer says for so long, in steps of a millisecond. Nothing: it goes on. Else
-  // what it ended with.
+  // Executes the state machine's actions for `duration`, in steps of 1 ms. Returns nullopt if it is
+  // still running, "end" if it has exited, and the reason if it has failed.
   std::optional<std::string> run(Time span) {
     for (const Time end = now + span; now < end; now += milliseconds(1)) {
       Action action = writer->next(now, "t");
@@ -79,7 +80,7 @@ struct Host {
 
 class WriterTest : public testing::Test {
  protected:
-  // Host a serves a store with two records.
+  // Host a starts as the leader of a store that has two records.
   void SetUp() override {
     a_.start();
     EXPECT_EQ(a_.run(milliseconds(50)), std::nullopt);
@@ -96,7 +97,7 @@ class WriterTest : public testing::Test {
   Host a_{etcd_, "a"}, b_{etcd_, "b"};
 };
 
-TEST_F(WriterTest, ASilentWriterIsReplacedAfterTheTtlAndNotBefore) {
+TEST_F(WriterTest, FailsOverOnlyAfterTtlExpires) {
   b_.start();
   EXPECT_EQ(b_.run(kTtl - milliseconds(10)), std::nullopt);
   EXPECT_FALSE(b_.writer->is_serving());
@@ -104,13 +105,13 @@ TEST_F(WriterTest, ASilentWriterIsReplacedAfterTheTtlAndNotBefore) {
   EXPECT_TRUE(b_.writer->is_serving());
   EXPECT_EQ(b_.writer->grant().seq, 2u);
   EXPECT_EQ(b_.writer->key().epoch, 2u);
-  // The first one learns it with its next transaction.
+  // The old leader detects the failover on its next transaction.
   EXPECT_EQ(a_.run(milliseconds(200)), std::nullopt);
   EXPECT_THAT(a_.stopped, HasSubstr("b is now the leader of store 's' (term 2)"));
   EXPECT_FALSE(a_.writer->is_serving());
 }
 
-TEST_F(WriterTest, AWriterThatResignedIsReplacedAtOnce) {
+TEST_F(WriterTest, FailsOverImmediatelyAfterResignation) {
   a_.journal.append(3, "three");
   a_.writer->resign();
   EXPECT_EQ(a_.run(milliseconds(50)), "end");
@@ -120,16 +121,16 @@ TEST_F(WriterTest, AWriterThatResignedIsReplacedAtOnce) {
   EXPECT_EQ(b_.writer->grant().seq, 3u);
 }
 
-TEST_F(WriterTest, AReplicatorThatIsStartedAgainGoesOnWithoutRestoring) {
+TEST_F(WriterTest, RestartedLeaderResumesWithoutRestore) {
   a_.journal.append(3, "not copied yet");
   a_.start();
   EXPECT_EQ(a_.run(milliseconds(50)), std::nullopt);
   EXPECT_TRUE(a_.writer->is_serving());
-  EXPECT_EQ(a_.restores, 1);  // that of the first start
+  EXPECT_EQ(a_.restores, 1);  // only the initial start restored
   EXPECT_EQ(a_.writer->grant().seq, 3u);
 }
 
-TEST_F(WriterTest, AnEmptiedEtcdIsNotTakenForAnEmptyStore) {
+TEST_F(WriterTest, WipedEtcdIsNotMistakenForEmptyStore) {
   etcd_.keys().clear();
   a_.start();
   EXPECT_EQ(a_.run(kTtl),
@@ -141,8 +142,8 @@ TEST_F(WriterTest, AnEmptiedEtcdIsNotTakenForAnEmptyStore) {
   EXPECT_EQ(*last_seq(a_.env, "/d"), 2u);
 }
 
-// Bug: a host that had only waited began an empty store after its next start.
-TEST_F(WriterTest, Bug_AHostThatNeverServedRemembersWhatItSaw) {
+// Regression test: a host that had only been a candidate created an empty store after restarting.
+TEST_F(WriterTest, Bug_CandidateRemembersLastSeenLeaderKey) {
   const auto backup = etcd_.keys();
   a_.journal.append(3, "three");
   a_.writer->wake();
@@ -160,8 +161,8 @@ TEST_F(WriterTest, Bug_AHostThatNeverServedRemembersWhatItSaw) {
   EXPECT_THAT(b_.run(2 * kTtl).value_or(""), HasSubstr("etcd was probably restored from a backup"));
 }
 
-// Bug: what was put there had an epoch that its own host had seen long before.
-TEST_F(WriterTest, Bug_AStoreThatIsPutAgainIsNewerThanAllThatItsHostHasSeen) {
+// Regression test: the bootstrapped store had a lower term than its host had already seen.
+TEST_F(WriterTest, Bug_BootstrapUsesHigherTermThanHostHasSeen) {
   for (int starts = 0; starts < 3; ++starts) {
     a_.start();
     EXPECT_EQ(a_.run(milliseconds(50)), std::nullopt);
@@ -178,8 +179,8 @@ TEST_F(WriterTest, Bug_AStoreThatIsPutAgainIsNewerThanAllThatItsHostHasSeen) {
   EXPECT_EQ(a_.writer->grant().seq, 2u);
 }
 
-// Bug: a host whose `ttl-ms` was not raised yet took the store from a healthy one.
-TEST_F(WriterTest, Bug_AnothersTtlCountsIfItIsLonger) {
+// Regression test: a host whose `ttl-ms` had not been raised yet deposed a healthy leader.
+TEST_F(WriterTest, Bug_CandidateHonoursLongerTtlOfLeader) {
   WriterOptions patient = a_.options();
   patient.ttl = 5 * kTtl;
   patient.interval = patient.ttl / 6;
@@ -192,13 +193,13 @@ TEST_F(WriterTest, Bug_AnothersTtlCountsIfItIsLonger) {
   EXPECT_TRUE(b_.writer->is_serving());
 }
 
-TEST_F(WriterTest, AnEmptiedEtcdStopsTheRunningWriterToo) {
+TEST_F(WriterTest, WipedEtcdStopsRunningLeader) {
   etcd_.keys().clear();
   EXPECT_THAT(a_.run(kTtl).value_or(""), HasSubstr("this host has records up to #2"));
   EXPECT_THAT(a_.stopped, HasSubstr("the leader key of store 's' is missing"));
 }
 
-TEST_F(WriterTest, Format1StoreIsRefusedAndLeftUnchanged) {
+TEST_F(WriterTest, RejectsFormat1StoreAndLeavesItUnchanged) {
   const std::string old_key = "/vxs/store/s/writer";
   etcd_.keys().erase(writer_key_name("s"));
   etcd_.keys()[old_key] = {old_key, "host=a id=1 epoch=1 beat=1 seq=2 state=serving", 1};
@@ -213,13 +214,13 @@ TEST_F(WriterTest, Format1StoreIsRefusedAndLeftUnchanged) {
   }
 }
 
-TEST_F(WriterTest, ARestoredBackupOfEtcdIsRefused) {
+TEST_F(WriterTest, RejectsEtcdRestoredFromBackup) {
   const auto backup = etcd_.keys();
   a_.journal.append(3, "three");
   a_.writer->wake();
   EXPECT_EQ(a_.run(milliseconds(400)), std::nullopt);
   b_.start();
-  EXPECT_EQ(b_.run(milliseconds(50)), std::nullopt);  // a candidate sees it as well
+  EXPECT_EQ(b_.run(milliseconds(50)), std::nullopt);  // the candidate sees #3 too
   etcd_.keys() = backup;
   for (Host* host : {&a_, &b_}) {
     EXPECT_THAT(
@@ -228,19 +229,19 @@ TEST_F(WriterTest, ARestoredBackupOfEtcdIsRefused) {
   }
 }
 
-TEST_F(WriterTest, AJournalThatLacksWhatItsWriterPutThereIsRefused) {
+TEST_F(WriterTest, RejectsJournalWithMissingCommittedRecords) {
   etcd_.keys().erase(etcd_.keys().lower_bound("/vxs/store/s/journal/"));
   b_.start();
   EXPECT_THAT(b_.run(2 * kTtl).value_or(""),
               HasSubstr("ends at #0, but the last leader committed #2"));
 }
 
-TEST_F(WriterTest, ACopyAndASharedStoreDoNotTakeEachOthersName) {
+TEST_F(WriterTest, MirrorCannotUseNameOfHaStore) {
   b_.writer.emplace(b_.env, b_.options(WriterOptions::Role::kCopy));
   EXPECT_THAT(b_.run(kTtl).value_or(""), HasSubstr("as an HA store: choose another name"));
 }
 
-TEST_F(WriterTest, OtherKeysOfAHostGoAlongWithItsCopyOrByThemselves) {
+TEST_F(WriterTest, CommitsQueuedChangesWithOrWithoutJournal) {
   const auto start = [&](const std::string& journal_dir) {
     WriterOptions options = b_.options(WriterOptions::Role::kCopy);
     options.store = "b";
@@ -258,7 +259,7 @@ TEST_F(WriterTest, OtherKeysOfAHostGoAlongWithItsCopyOrByThemselves) {
   b_.writer->resign();
   EXPECT_EQ(b_.run(milliseconds(50)), "end");
   EXPECT_EQ(value("/x").at(0).value, "1");
-  EXPECT_EQ(b_.writer->key().seq, 2u);  // the last record went, too
+  EXPECT_EQ(b_.writer->key().seq, 2u);  // the last record was uploaded too
 
   b_.note.reset();
   start("");
@@ -274,7 +275,7 @@ TEST_F(WriterTest, OtherKeysOfAHostGoAlongWithItsCopyOrByThemselves) {
   EXPECT_THAT(b_.writer->key().beat - beat, testing::AllOf(testing::Ge(5u), testing::Le(7u)));
 }
 
-TEST_F(WriterTest, TheFenceCommandDecidesWhetherASilentWriterIsReplaced) {
+TEST_F(WriterTest, FailsOverOnlyIfFencingSucceeds) {
   b_.start();
   Time& now = b_.now;
   bool is_asked = false;
@@ -291,11 +292,11 @@ TEST_F(WriterTest, TheFenceCommandDecidesWhetherASilentWriterIsReplaced) {
   EXPECT_TRUE(is_asked);
   EXPECT_EQ(b_.run(kTtl / 2), std::nullopt);
   EXPECT_FALSE(b_.writer->is_serving());
-  EXPECT_EQ(b_.run(kTtl), std::nullopt);  // asked again, and this time it worked
+  EXPECT_EQ(b_.run(kTtl), std::nullopt);  // the second fencing attempt succeeds
   EXPECT_TRUE(b_.writer->is_serving());
 }
 
-TEST(WriterKeyTest, IsTextForPeopleAndSkipsWhatALaterVersionAdds) {
+TEST(WriterKeyTest, RoundTripsAsTextAndIgnoresUnknownFields) {
   const WriterKey key{.host = "a",
                       .id = "5f3a",
                       .epoch = 12,
@@ -316,7 +317,7 @@ TEST(WriterKeyTest, IsTextForPeopleAndSkipsWhatALaterVersionAdds) {
   }
 }
 
-TEST(LinearizableTest, TellsRightHistoriesFromWrongOnes) {
+TEST(LinearizableTest, AcceptsValidAndRejectsInvalidHistories) {
   const auto write = [](std::uint64_t value, std::int64_t begin, std::int64_t end) {
     return Operation{.key = 0, .value = value, .begin = begin, .end = end, .is_write = true};
   };
@@ -325,9 +326,9 @@ TEST(LinearizableTest, TellsRightHistoriesFromWrongOnes) {
   };
   EXPECT_EQ(violation({write(1, 1, 2), read(1, 3, 4), write(2, 5, 6), read(2, 7, 8)}), "");
   EXPECT_EQ(violation({read(0, 1, 2), write(1, 1, 9), read(1, 3, 4), read(1, 5, 6)}), "");
-  // Beside each other any order is right.
+  // Concurrent writes may take effect in either order.
   EXPECT_EQ(violation({write(1, 1, 5), write(2, 1, 5), read(1, 6, 7)}), "");
-  // Whether it happened is not known: it may show later, or never.
+  // A write with an unknown outcome may take effect later, or never.
   EXPECT_EQ(violation({write(1, 1, kNever), read(0, 2, 3), read(1, 4, 5)}), "");
   EXPECT_EQ(violation({write(1, 1, kNever), read(0, 2, 3), read(0, 8, 9)}), "");
 
@@ -340,8 +341,9 @@ TEST(LinearizableTest, TellsRightHistoriesFromWrongOnes) {
   EXPECT_NE(violation({read(1, 1, 2), write(1, 3, 4)}), "");
 }
 
-// A checkpoint of 30 MB takes 480 transactions, and records that come meanwhile do not wait for it.
-TEST_F(WriterTest, BesideALargeCheckpointNoWriteWaitsForMoreThanFourTransactions) {
+// Uploading a 30 MB checkpoint takes 480 transactions. Records that are written in the meantime
+// must not wait for it.
+TEST_F(WriterTest, LargeCheckpointDelaysWritesByAtMostFourTransactions) {
   a_.journal.checkpoint(2, 5, std::string(30'000'000, 'c'));
   Seq seq = 2;
   int transactions = 0, longest = 0, waits = -1;
@@ -350,7 +352,7 @@ TEST_F(WriterTest, BesideALargeCheckpointNoWriteWaitsForMoreThanFourTransactions
     auto* const commit = std::get_if<Commit>(&action);
     ASSERT_TRUE(commit != nullptr || std::holds_alternative<Wait>(action));
     if (commit == nullptr) continue;
-    // The write comes just after its transaction left.
+    // Worst case: the write arrives just after a transaction has been sent.
     if (seq < 300 && a_.writer->grant().seq == seq) {
       ++seq;
       a_.journal.append(seq, std::string(seq * 100, 'r'));
