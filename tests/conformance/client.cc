@@ -5,7 +5,7 @@
 namespace vxs::conformance {
 namespace {
 
-/// "a\0b\0" as "a b"; errors stay.
+/// Converts "a\0b\0" to "a b". Errors are returned unchanged.
 std::string spaced(std::string text) {
   if (text.starts_with('!')) return text;
   if (text.ends_with('\0')) text.pop_back();

@@ -1,4 +1,5 @@
-// The clients people have: Debian's tools with all their options, libxenstore, pyxs.
+// Tests with stock clients: Debian's command-line tools and all their options, libxenstore and
+// pyxs.
 #include <unistd.h>
 
 #include <fstream>
@@ -14,7 +15,7 @@ namespace {
 
 class Clients : public Conformance {
  protected:
-  /// The output of a client; a code other than `code` fails the test.
+  /// Runs a client and returns its output. Fails the test unless the exit status is `code`.
   static std::string run(const std::vector<std::string>& argv, int code = 0) {
     std::vector<std::string> words = argv;
     if (!words[0].starts_with('/')) words[0] = "/usr/bin/" + words[0];
@@ -46,7 +47,7 @@ TEST_F(Clients, A1_K9_XenstoreWriteAndRead) {
   EXPECT_EQ(run({"xenstore-read", at("/raw")}), "tab\\there\n");
   run({"xenstore-write", "relative/by/tool", "v"});
   EXPECT_EQ(client_.read("/local/domain/0/relative/by/tool"), "v");
-  EXPECT_EQ(run({"xenstore", "read", at("/a")}), "2\n") << "the one program with all commands";
+  EXPECT_EQ(run({"xenstore", "read", at("/a")}), "2\n") << "the multi-call binary";
 }
 
 TEST_F(Clients, K9_XenstoreReadOfSeveralKeysUsesATransaction) {
@@ -66,7 +67,7 @@ TEST_F(Clients, K9_XenstoreLs) {
   EXPECT_THAT(run({"xenstore-ls", at("/missing")}, 1), HasSubstr("No such file"));
 }
 
-TEST_F(Clients, B6_XenstoreLsOfMoreThanOneMessage) {
+TEST_F(Clients, B6_XenstoreListHandlesMultiPartReplies) {
   std::string expected;
   for (int i = 1000; i < 2500; ++i) {
     ASSERT_EQ(client_.write(at("/child") + std::to_string(i), ""), kOk);
@@ -115,7 +116,7 @@ TEST_F(Clients, K9_XenstoreChmod) {
   run({"xenstore-chmod", at("/missing"), "n0"}, 1);
 }
 
-TEST_F(Clients, XenstoreWatchPrintsEventsAndEndsAfterN) {
+TEST_F(Clients, XenstoreWatchExitsAfterGivenEventCount) {
   std::string output;
   std::thread watcher([&] { output = run({"xenstore-watch", "-n", "3", at()}); });
   EXPECT_TRUE(eventually([&] { return status(client_, "watches") == "1"; }));
@@ -131,7 +132,7 @@ TEST_F(Clients, H2_XenstoreControl) {
   EXPECT_THAT(control({"log"}), HasSubstr("Log switch settings:\nobj: on\nio: on\nwrl: off\n"));
   EXPECT_EQ(control({"logfile", daemon().dir() + "/trace"}), "OK\n");
   EXPECT_EQ(control({"log", "on"}), "OK\n");
-  EXPECT_EQ(control({"memreport"}), "OK\n") << "into the trace";
+  EXPECT_EQ(control({"memreport"}), "OK\n") << "writes to the trace file";
   EXPECT_EQ(control({"log", "off"}), "OK\n");
   EXPECT_EQ(control({"memreport", daemon().dir() + "/memory"}), "OK\n");
   EXPECT_EQ(control({"print", "hello"}), "OK\n");
@@ -144,14 +145,14 @@ TEST_F(Clients, H2_XenstoreControl) {
   EXPECT_THAT(control({"quota-soft"}), HasSubstr("memory"));
 }
 
-TEST_F(Clients, H1_XenstoreControlShowsTheHelpForUnknownCommands) {
+TEST_F(Clients, H1_XenstoreControlPrintsHelpForUnknownCommand) {
   EXPECT_THAT(control({"nonsense"}, 3),
               HasSubstr("Command not supported. Valid commands are:\ncheck "));
 }
 
-TEST_F(Clients, H4_K13_XenstoreControlLiveUpdatePrintsTheReason) {
+TEST_F(Clients, H4_K13_XenstoreControlPrintsLiveUpdateError) {
   EXPECT_THAT(control({"live-update", "/etc/passwd"}, 3), HasSubstr("File not executable."));
-  EXPECT_EQ(client_.list("/tool"), "xenstored") << "and the daemon serves on";
+  EXPECT_EQ(client_.list("/tool"), "xenstored") << "the daemon must keep running";
 }
 
 TEST_F(Clients, E5_C4_TestXenstorePasses) {
@@ -168,12 +169,12 @@ TEST_F(Clients, E5_C4_TestXenstorePasses) {
   EXPECT_THAT(random, testing::Not(HasSubstr("failed")));
 }
 
-TEST_F(Clients, K1_K2_EveryCallOfLibxenstore) {
+TEST_F(Clients, K1_K2_SupportsAllLibxenstoreCalls) {
   EXPECT_EQ(run({required_env("VXS_BUILD_DIR") + "/tests/conformance/libxenstore_client"}),
             "all passed\n");
 }
 
-TEST_F(Clients, K11_EveryCallOfPyxs) {
+TEST_F(Clients, K11_SupportsAllPyxsCalls) {
   EXPECT_EQ(run({"python3", required_env("VXS_SOURCE_DIR") + "/tests/conformance/pyxs_client.py",
                  daemon().socket_path()}),
             "all passed\n");

@@ -1,4 +1,4 @@
-// Chapter H: CONTROL.
+// Tests for CONTROL commands (conformance chapter H).
 #include <sys/stat.h>
 
 #include "tests/conformance/fixture.hh"
@@ -18,12 +18,12 @@ TEST_F(Control, H1_UnknownCommandsAndBadFramingAreEinval) {
   EXPECT_EQ(client_.control({"nonsense"}), "!EINVAL");
   EXPECT_EQ(client_.control({""}), "!EINVAL");
   EXPECT_EQ(client_.ask(kControl, ""), "!EINVAL");
-  EXPECT_EQ(client_.ask(kControl, "help"), "!EINVAL") << "no NUL";
+  EXPECT_EQ(client_.ask(kControl, "help"), "!EINVAL") << "missing NUL";
   EXPECT_EQ(client_.ask(kControl, "help\0x"s), client_.ask(kControl, "help\0"s))
-      << "bytes after the last NUL are no argument";
+      << "bytes after the last NUL must be ignored";
 }
 
-TEST_F(Control, H1_WrongNumbersOfArgumentsAreEinval) {
+TEST_F(Control, H1_RejectsWrongArgumentCount) {
   EXPECT_EQ(client_.control({"help", "x"}), "!EINVAL");
   EXPECT_EQ(client_.control({"check", "x"}), "!EINVAL");
   EXPECT_EQ(client_.control({"log", "on", "off"}), "!EINVAL");
@@ -34,7 +34,7 @@ TEST_F(Control, H1_WrongNumbersOfArgumentsAreEinval) {
   EXPECT_EQ(client_.control({"quota-soft", "nonsense"}), "!EINVAL");
 }
 
-TEST_F(Control, H2_HelpNamesEveryCommandInAColumnOf15) {
+TEST_F(Control, H2_HelpListsCommandsPaddedTo15Columns) {
   const std::string text = client_.control({"help"});
   for (const char* name : {"check", "help", "live-update", "log", "logfile", "memreport", "print",
                            "quota", "quota-soft"}) {
@@ -45,7 +45,7 @@ TEST_F(Control, H2_HelpNamesEveryCommandInAColumnOf15) {
   EXPECT_TRUE(text.ends_with('\n'));
 }
 
-TEST_F(Control, H2_CheckLooksAtTheWholeTree) {
+TEST_F(Control, H2_CheckSucceedsAfterWritesAndRemovals) {
   for (int i = 0; i < 200; ++i) {
     ASSERT_EQ(client_.write(at("/") + std::to_string(i) + "/deep/leaf", "v"), kOk);
     if (i % 3 == 0) {
@@ -55,7 +55,7 @@ TEST_F(Control, H2_CheckLooksAtTheWholeTree) {
   EXPECT_EQ(client_.control({"check"}), "OK");
 }
 
-TEST_F(Control, H2_LogShowsAndTurnsSwitches) {
+TEST_F(Control, H2_LogListsAndTogglesSwitches) {
   EXPECT_EQ(client_.control({"log"}),
             "Log switch settings:\nobj: on\nio: on\nwrl: off\nacc: off\ntdb: off\n");
   EXPECT_EQ(client_.control({"log", "+wrl"}), "OK");
@@ -65,7 +65,7 @@ TEST_F(Control, H2_LogShowsAndTurnsSwitches) {
   EXPECT_EQ(client_.control({"log", "nonsense"}), "!EINVAL");
 }
 
-TEST_F(Control, H2_I10_LogfileTracesRequestsAndLogTurnsItOffAndOn) {
+TEST_F(Control, H2_I10_LogfileStartsTraceAndLogTogglesIt) {
   const std::string file = daemon().dir() + "/trace";
   ASSERT_EQ(client_.control({"logfile", file}), "OK");
   struct stat found {};
@@ -87,7 +87,7 @@ TEST_F(Control, H2_I10_LogfileTracesRequestsAndLogTurnsItOffAndOn) {
   EXPECT_EQ(client_.control({"logfile", "/no/such/directory/file"}), "!ENOENT");
 }
 
-TEST_F(Control, LogfileMaxSizeNeedsAUnit) {
+TEST_F(Control, LogfileMaxSizeRequiresUnit) {
   const std::string file = daemon().dir() + "/limited";
   EXPECT_EQ(client_.control({"logfile", file, "max-size=64"}), "!EINVAL");
   EXPECT_EQ(client_.control({"logfile", file, "max-size=64M"}), "OK");
@@ -103,24 +103,24 @@ TEST_F(Control, H2_MemreportIsAppended) {
   EXPECT_GT(support::contents(file).size(), once.size());
 }
 
-TEST_F(Control, Bug_MemreportIntoAFifoWithoutAReaderStopsNobody) {
+TEST_F(Control, Bug_MemreportToFifoWithoutReaderDoesNotBlock) {
   const std::string fifo = daemon().dir() + "/fifo";
   ASSERT_EQ(::mkfifo(fifo.c_str(), 0600), 0);
   EXPECT_EQ(client_.control({"memreport", fifo}), "!EINVAL");
 }
 
-TEST_F(Control, H2_B0_4_MemreportWithoutATraceIsEinval) {
+TEST_F(Control, H2_B0_4_MemreportWithoutTraceFileIsEinval) {
   (void)client_.control({"log", "off"});
   EXPECT_EQ(client_.control({"memreport"}), "!EINVAL");
 }
 
-TEST_F(Control, H2_PrintGoesToTheLogEscaped) {
+TEST_F(Control, H2_PrintLogsEscapedText) {
   ASSERT_EQ(client_.control({"print", "hello\n\x1b[31m"}), "OK");
   EXPECT_TRUE(eventually([] { return logged("hello\\n"); }));
   EXPECT_EQ(daemon().output().find('\x1b'), std::string::npos);
 }
 
-TEST_F(Control, H2_QuotaListsSetsAndShowsDomains) {
+TEST_F(Control, H2_QuotaListsAndSetsLimitsAndShowsDomainUsage) {
   const std::string text = client_.control({"quota"});
   EXPECT_TRUE(text.starts_with("Quota settings:\n"));
   EXPECT_THAT(text, HasSubstr("\nnodes            :     1000 "));
@@ -135,7 +135,7 @@ TEST_F(Control, H2_QuotaListsSetsAndShowsDomains) {
   EXPECT_EQ(client_.control({"quota", "set", "unknown", "5"}), "!EINVAL");
   EXPECT_EQ(client_.control({"quota", "set", "nodes"}), "!EINVAL");
 
-  // What it has, and the most it ever had.
+  // Per-domain output shows the current and peak usage.
   const std::string domain = client_.control({"quota", "5"});
   EXPECT_TRUE(domain.starts_with("Domain 5:\n"));
   EXPECT_THAT(domain, HasSubstr("\nwatches          :        0 (max        0)"));
@@ -143,14 +143,14 @@ TEST_F(Control, H2_QuotaListsSetsAndShowsDomains) {
   EXPECT_EQ(client_.control({"quota", "x"}), "!EINVAL");
 }
 
-TEST_F(Control, H2_QuotaMaxShowsTheHighestValues) {
+TEST_F(Control, H2_QuotaMaxShowsPeakValues) {
   EXPECT_TRUE(client_.control({"quota", "max"}).starts_with("Max. seen accounting values:\n"));
   EXPECT_TRUE(
       client_.control({"quota", "max", "-r"}).starts_with("Max. seen accounting values:\n"));
   EXPECT_EQ(client_.control({"quota", "max", "-x"}), "!EINVAL");
 }
 
-TEST_F(Control, H2_QuotaSoftHasItsOwnNames) {
+TEST_F(Control, H2_QuotaSoftAcceptsOnlySoftQuotas) {
   EXPECT_THAT(client_.control({"quota-soft"}), HasSubstr("memory"));
   EXPECT_EQ(client_.control({"quota-soft", "set", "memory", "3000000"}), "OK");
   EXPECT_EQ(client_.ask(kGetQuota, {"soft-memory"}), "3000000\0"s);
@@ -158,8 +158,8 @@ TEST_F(Control, H2_QuotaSoftHasItsOwnNames) {
   EXPECT_EQ(client_.control({"quota-soft", "set", "nodes", "1"}), "!EINVAL");
 }
 
-// What 4.17 answers to the same requests.
-TEST_F(Control, H4_LiveUpdateHasASession) {
+// The expected replies are those of C xenstored 4.17.
+TEST_F(Control, H4_LiveUpdateSessionRepliesMatchCXenstored) {
   const auto ask = [this](auto... words) { return client_.control({"live-update", words...}); };
   EXPECT_EQ(ask(), "!EINVAL");
   EXPECT_EQ(ask("-x"), "!EINVAL");

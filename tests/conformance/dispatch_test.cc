@@ -1,4 +1,4 @@
-// Chapter B0: what holds for every message.
+// Tests for the rules that apply to all message types (conformance section B0).
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {
@@ -8,7 +8,7 @@ using namespace std::string_literals;
 
 class Dispatch : public Conformance {};
 
-/// Every type with a handler, and a payload it likes outside a transaction.
+/// Returns each message type that has a handler, with a well-formed payload.
 std::vector<std::pair<Type, std::string>> every_type() {
   return {{kControl, zstrings({"help"})},
           {kDirectory, zstrings({"/"})},
@@ -34,11 +34,12 @@ std::vector<std::pair<Type, std::string>> every_type() {
           {kSetQuota, zstrings({"5", "nodes", "1000"})}};
 }
 
-TEST_F(Dispatch, B0_1_TypesWithoutAHandlerAreEnosys) {
+TEST_F(Dispatch, B0_1_UnhandledTypesAreEnosys) {
   Client client = connect();
   for (const std::uint32_t type : {15U, 16U, 20U, 27U, 28U, 65535U, 0xffffffffU}) {
     EXPECT_EQ(client.ask(type, ""), "!ENOSYS") << type;
-    EXPECT_EQ(client.ask(type, zstrings({"/"}), 99), "!ENOSYS") << type << " before the tx_id";
+    EXPECT_EQ(client.ask(type, zstrings({"/"}), 99), "!ENOSYS")
+        << type << ": the type is checked first";
   }
 }
 
@@ -46,11 +47,12 @@ TEST_F(Dispatch, B0_1_B0_2_UnknownTransactionIsEnoentForAllTypes) {
   Client client = connect();
   for (const auto& [type, payload] : every_type()) {
     EXPECT_EQ(client.ask(type, payload, 4711), "!ENOENT") << type_name(type);
-    EXPECT_EQ(client.ask(type, "", 4711), "!ENOENT") << type_name(type) << " before the arguments";
+    EXPECT_EQ(client.ask(type, "", 4711), "!ENOENT")
+        << type_name(type) << ": tx_id is checked first";
   }
 }
 
-TEST_F(Dispatch, B0_1_WatchAndUnwatchIgnoreTheTransactionButEchoIt) {
+TEST_F(Dispatch, B0_1_WatchAndUnwatchIgnoreButEchoTransactionId) {
   Client client = connect();
   EXPECT_EQ(client.ask(kWatch, {at(), "t"}, 4711), kOk);
   EXPECT_EQ(client.ask(kUnwatch, {at(), "t"}, 4711), kOk);
@@ -73,7 +75,7 @@ TEST_F(Dispatch, B0_3_A4_SocketsMayUseEveryPrivilegedType) {
   }
 }
 
-TEST_F(Dispatch, B0_4_ErrorIsTheNameAndOneNul) {
+TEST_F(Dispatch, B0_4_ErrorPayloadIsNulTerminatedName) {
   Client client = connect();
   const Frame frame = client.call(kRead, zstrings({at()}));
   EXPECT_EQ(frame.type, static_cast<std::uint32_t>(kError));
@@ -89,7 +91,7 @@ TEST_F(Dispatch, B0_5_SuccessWithoutDataIsOk) {
 
 TEST_F(Dispatch, B0_6_J2_ReplyOver4096IsE2big) {
   Client client = connect();
-  // 63 names of 64 bytes with their NULs are 4095 bytes, one more name is too much.
+  // 63 names of 64 bytes plus their NULs take 4095 bytes. One more name exceeds the limit.
   for (int i = 0; i < 63; ++i) {
     ASSERT_EQ(client.mkdir(at("/") + std::string(62, 'n') + std::to_string(10 + i)), kOk);
   }
@@ -98,7 +100,7 @@ TEST_F(Dispatch, B0_6_J2_ReplyOver4096IsE2big) {
   EXPECT_EQ(client.ask(kDirectory, {at()}), "!E2BIG");
 }
 
-TEST_F(Dispatch, B0_7_OneArgumentHasItsOnlyNulAtTheEnd) {
+TEST_F(Dispatch, B0_7_SingleArgumentRequiresExactlyOneTrailingNul) {
   Client client = connect();
   for (const Type type : {kRead, kDirectory, kGetPerms, kMkdir, kRm}) {
     for (const auto& payload : {""s, "/tool"s, "/tool\0\0"s, "/tool\0x"s, "/to\0ol\0"s}) {
@@ -113,7 +115,7 @@ TEST_F(Dispatch, B0_7_OneArgumentHasItsOnlyNulAtTheEnd) {
   }
 }
 
-TEST_F(Dispatch, B0_8_EventsOfARequestComeBeforeItsReply) {
+TEST_F(Dispatch, B0_8_RequestEventsPrecedeReply) {
   Client client = connect();
   ASSERT_EQ(client.watch(at(), "t"), kOk);
   const auto expect_event_then_reply = [&](Type type, const std::string& payload) {
@@ -128,7 +130,7 @@ TEST_F(Dispatch, B0_8_EventsOfARequestComeBeforeItsReply) {
   expect_event_then_reply(kRm, zstrings({at()}));
 }
 
-TEST_F(Dispatch, B0_8_EventsOfACommitComeBeforeItsReply) {
+TEST_F(Dispatch, B0_8_CommitEventsPrecedeReply) {
   Client client = connect();
   ASSERT_EQ(client.watch(at(), "t"), kOk);
   const std::uint32_t tx = client.start();
@@ -138,14 +140,14 @@ TEST_F(Dispatch, B0_8_EventsOfACommitComeBeforeItsReply) {
   EXPECT_EQ(client.receive(), (Frame{kTransactionEnd, 5, tx, kOk}));
 }
 
-TEST_F(Dispatch, B0_8_WatchIsAnsweredBeforeItsInitialEvent) {
+TEST_F(Dispatch, B0_8_WatchReplyPrecedesInitialEvent) {
   Client client = connect();
   client.send({kWatch, 1, 0, zstrings({at(), "t"})});
   EXPECT_EQ(client.receive(), (Frame{kWatch, 1, 0, kOk}));
   EXPECT_EQ(client.receive(), (Frame{kWatchEvent, 0, 0, zstrings({at(), "t"})}));
 }
 
-TEST_F(Dispatch, B0_10_AFailedRequestLeavesNothingBehind) {
+TEST_F(Dispatch, B0_10_FailedRequestHasNoEffect) {
   Client client = connect();
   ASSERT_EQ(client.mkdir(at()), kOk);
   const std::string before = client.ask(kDirectoryPart, {at(), "0"});

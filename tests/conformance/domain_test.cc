@@ -1,4 +1,4 @@
-// B14..B23: requests about domains, in a daemon without Xen.
+// Tests for domain management requests (B14 to B23), using a daemon that runs without Xen.
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {
@@ -11,9 +11,10 @@ class Domain : public Conformance {
   Client client_ = connect();
 };
 
-TEST_F(Domain, B14_F2_IntroduceWithValidArgumentsIsEinvalAsAFailedMapping) {
+TEST_F(Domain, B14_F2_IntroduceIsEinvalWhenMappingFails) {
   EXPECT_EQ(client_.ask(kIntroduce, {"5", "1", "1"}), "!EINVAL");
-  EXPECT_TRUE(eventually([] { return logged("cannot introduce dom5"); })) << "and why";
+  EXPECT_TRUE(eventually([] { return logged("cannot introduce dom5"); }))
+      << "the cause must be logged";
   EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"5"}), "F\0"s);
 }
 
@@ -23,10 +24,10 @@ TEST_F(Domain, B14_L17_L18_IntroduceChecksItsArguments) {
         "-1\0001\0001\0"s, "\0001\0001\0"s, "5\0001\0000\0"s, "5\0001\0x\0"s}) {
     EXPECT_EQ(client_.ask(kIntroduce, payload), "!EINVAL");
   }
-  EXPECT_EQ(client_.ask(kIntroduce, {"5", "1", "1", "reserved"}), "!EINVAL") << "still no ring";
+  EXPECT_EQ(client_.ask(kIntroduce, {"5", "1", "1", "reserved"}), "!EINVAL") << "no ring to map";
 }
 
-TEST_F(Domain, B14_F5_DomainZeroIsNotIntroducedAgain) {
+TEST_F(Domain, B14_F5_RejectsReintroductionOfDom0) {
   EXPECT_EQ(client_.ask(kIntroduce, {"0", "1", "1"}), "!EINVAL");
   EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"0"}), "T\0"s);
 }
@@ -42,7 +43,7 @@ TEST_F(Domain, B15_F12_L16_ReleaseAndResume) {
   EXPECT_EQ(client_.list("/tool"), "xenstored");
 }
 
-TEST_F(Domain, B16_SetTargetNeedsTwoIntroducedDomains) {
+TEST_F(Domain, B16_SetTargetRequiresTwoIntroducedDomains) {
   for (const auto& payload : {""s, "5\0"s, "5\0006"s, "x\0006\0"s, "5\0x\0"s, "70000\0006\0"s}) {
     EXPECT_EQ(client_.ask(kSetTarget, payload), "!EINVAL");
   }
@@ -53,7 +54,7 @@ TEST_F(Domain, B16_SetTargetNeedsTwoIntroducedDomains) {
 TEST_F(Domain, B17_IsDomainIntroduced) {
   EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"0"}), "T\0"s);
   EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"32752"}), "T\0"s) << "DOMID_SELF";
-  EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"5"}), "F\0"s) << "known is not introduced";
+  EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"5"}), "F\0"s) << "exists, not introduced";
   EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"40000"}), "F\0"s);
   for (const char* bad : {"x", "", "65536", "-1", "5x"}) {
     EXPECT_EQ(client_.ask(kIsDomainIntroduced, {bad}), "!EINVAL") << bad;
@@ -70,7 +71,7 @@ TEST_F(Domain, B18_L18_GetDomainPath) {
   }
 }
 
-TEST_F(Domain, B19_A19_SocketsHaveFeatures14AndDomainsAreOffered15) {
+TEST_F(Domain, B19_A19_FeatureMaskIs14ForSocketsAnd15ForDomains) {
   EXPECT_EQ(client_.ask(kGetFeature, ""), "14\0"s);
   EXPECT_EQ(client_.ask(kGetFeature, {"5"}), "15\0"s);
 }
@@ -92,13 +93,13 @@ TEST_F(Domain, B20_SetFeatureChecksInOrder) {
   EXPECT_EQ(client_.ask(kGetFeature, {"6"}), "4\0"s);
 }
 
-TEST_F(Domain, B21_L9_GetQuotaNamesGlobalsAndDomains) {
+TEST_F(Domain, B21_L9_GetQuotaReturnsNamesAndGlobalAndDomainValues) {
   EXPECT_EQ(client_.ask(kGetQuota, ""),
             "nodes watches outstanding memory transactions transaction-nodes node-permissions "
             "path-max node-size soft-memory\0"s);
   EXPECT_EQ(client_.ask(kGetQuota, {"watches"}), "128\0"s);
   EXPECT_EQ(client_.ask(kGetQuota, {"5", "watches"}), "128\0"s);
-  EXPECT_EQ(client_.ask(kGetQuota, {"permissions"}), "5\0"s) << "both names";
+  EXPECT_EQ(client_.ask(kGetQuota, {"permissions"}), "5\0"s) << "alias of node-permissions";
   EXPECT_EQ(client_.ask(kGetQuota, {"node-permissions"}), "5\0"s);
   EXPECT_EQ(client_.ask(kGetQuota, {"5", "nodes", "x"}), "!EINVAL");
   EXPECT_EQ(client_.ask(kGetQuota, {"unknown"}), "!EINVAL");
@@ -106,7 +107,7 @@ TEST_F(Domain, B21_L9_GetQuotaNamesGlobalsAndDomains) {
   EXPECT_EQ(client_.ask(kGetQuota, {"40000", "nodes"}), "!ENOENT");
 }
 
-TEST_F(Domain, G1_DefaultsAreThoseOfTheTable) {
+TEST_F(Domain, G1_DefaultQuotasMatchCXenstored) {
   const std::vector<std::pair<const char*, const char*>> table = {
       {"nodes", "1000"},         {"watches", "128"},     {"outstanding", "20"},
       {"memory", "2621440"},     {"transactions", "10"}, {"transaction-nodes", "1024"},
@@ -117,7 +118,7 @@ TEST_F(Domain, G1_DefaultsAreThoseOfTheTable) {
   }
 }
 
-TEST_F(Domain, B22_G8_SetQuotaOfGlobalsSeedsLaterDomainsOnly) {
+TEST_F(Domain, B22_G8_GlobalQuotaAppliesOnlyToNewDomains) {
   ASSERT_EQ(client_.ask(kGetQuota, {"51", "watches"}), "128\0"s);
   ASSERT_EQ(client_.ask(kSetQuota, {"watches", "200"}), kOk);
   EXPECT_EQ(client_.ask(kGetQuota, {"51", "watches"}), "128\0"s);
@@ -140,7 +141,7 @@ TEST_F(Domain, B22_BadArgumentsAreEinvalAndUnknownDomainsEnoent) {
   EXPECT_EQ(client_.ask(kGetQuota, {"watches"}), "128\0"s);
 }
 
-TEST_F(Domain, F1_RecordsOfDomainsThatWereNeverIntroduced) {
+TEST_F(Domain, F1_SettingsAreAcceptedBeforeIntroduction) {
   EXPECT_EQ(client_.ask(kSetQuota, {"61", "nodes", "7"}), kOk);
   EXPECT_EQ(client_.ask(kSetFeature, {"61", "2"}), kOk);
   EXPECT_EQ(client_.ask(kIsDomainIntroduced, {"61"}), "F\0"s);
@@ -148,7 +149,7 @@ TEST_F(Domain, F1_RecordsOfDomainsThatWereNeverIntroduced) {
               HasSubstr("nodes            :        0 (max        0)"));
 }
 
-TEST_F(Domain, K12_K8_DeviceTreesOfDomainsNobodyIntroducedWork) {
+TEST_F(Domain, K12_K8_DeviceTreesWorkBeforeIntroduction) {
   ASSERT_EQ(client_.write("/local/domain/71/device/vif/0/state", "1"), kOk);
   ASSERT_EQ(client_.set_perms("/local/domain/71/device/vif/0", "n71 r0"), kOk);
   ASSERT_EQ(client_.write("/local/domain/0/backend/vif/71/0/state", "2"), kOk);

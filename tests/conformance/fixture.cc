@@ -24,13 +24,13 @@ pid_t Conformance::daemon_pid() {
 
 void Conformance::TearDownTestSuite() {
   const auto status = daemon_->terminate();
-  EXPECT_TRUE(status == 0) << "it did not end in order:\n" << daemon_->output();
+  EXPECT_TRUE(status == 0) << "the daemon did not shut down cleanly:\n" << daemon_->output();
   daemon_.reset();
 }
 
 std::string Conformance::at(const std::string& below) {
   std::string name = testing::UnitTest::GetInstance()->current_test_info()->name();
-  std::ranges::replace(name, '/', '-');  // parameterised tests
+  std::ranges::replace(name, '/', '-');  // Names of parameterised tests contain a slash.
   return "/" + name + below;
 }
 

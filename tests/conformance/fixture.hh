@@ -1,5 +1,6 @@
-// One daemon per test suite; each test has a directory of its own in it. With VXS_SUPERVISED in the
-// environment it has a supervisor.
+// The base fixture for conformance tests. The tests of a suite share one daemon, and each test uses
+// a separate subtree. If VXS_SUPERVISED is set in the environment, the daemon runs under a
+// supervisor.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -16,7 +17,7 @@
 
 namespace vxs::conformance {
 
-using namespace support;  // the message types and the process, which every test names
+using namespace support;  // Every test uses the message types and process helpers.
 using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
@@ -28,19 +29,20 @@ class Conformance : public testing::Test {
   static void TearDownTestSuite();
 
   [[nodiscard]] static VxenstoredProcess& daemon() { return *daemon_; }
-  /// daemon().pid() may be its supervisor's.
+  /// Returns the PID of the daemon itself. daemon().pid() may be that of the supervisor.
   [[nodiscard]] static pid_t daemon_pid();
   [[nodiscard]] static Client connect() { return Client(daemon_->socket_path()); }
 
-  /// "/<name of the test>" and `below`: a place no other test of the suite knows.
+  /// Returns "/<test name>" + `suffix`, a path that no other test in the suite uses.
   [[nodiscard]] static std::string at(const std::string& below = "");
 
-  /// Whether the daemon's log has `text`; it is written by a thread of its own.
+  /// Returns true if the daemon's log contains `text`. Logging is asynchronous, so callers should
+  /// poll.
   static bool logged(const std::string& text) {
     return daemon_->output().find(text) != std::string::npos;
   }
 
-  /// The value of `key` in CONTROL vxs-status.
+  /// Returns the value of `key` in the output of CONTROL vxs-status.
   static std::string status(Client& client, const std::string& key);
 
  private:

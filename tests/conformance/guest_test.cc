@@ -1,4 +1,5 @@
-// What sockets cannot show, as they have all rights: the rules for guests, on the Server itself.
+// Tests for the rules that apply to unprivileged guests. Socket clients are always privileged, so
+// these tests drive Server directly.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -15,7 +16,7 @@ using protocol::MessageType;
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-/// Keeps nothing, and everything is safe at once.
+/// A journal that discards records and reports them as durable immediately.
 class NullJournal final : public store::Journal {
  public:
   [[nodiscard]] Seq last_seq() const noexcept override { return last_; }
@@ -71,7 +72,8 @@ class Guest : public testing::Test {
     return caller;
   }
 
-  /// A request whose payload has "|" for NUL; the reply's payload likewise, "!ENOENT" for errors.
+  /// Executes a request and returns the reply payload, or an error such as "!ENOENT". In both
+  /// payloads, "|" represents NUL.
   std::string ask(Connection& connection, MessageType type, std::string payload, TxId tx = 0) {
     std::replace(payload.begin(), payload.end(), '|', '\0');
     const protocol::Header header{.type = static_cast<std::uint32_t>(type),
@@ -91,7 +93,7 @@ class Guest : public testing::Test {
     return ask(dom0_, type, payload);
   }
 
-  /// The paths of the events a connection was sent since the last call.
+  /// Returns the paths of the watch events sent to `connection` since the last call.
   std::vector<std::string> heard(Connection& connection) {
     take_frames(connection, [](const protocol::Header&, const std::string&) {});
     return std::exchange(events_[connection.id()], {});
@@ -130,33 +132,33 @@ class Guest : public testing::Test {
   Connection& guest_ = add(guest(5));
 };
 
-TEST_F(Guest, B0_3_J6_PrivilegedRequestsAreEaccesBeforeTheirArguments) {
+TEST_F(Guest, B0_3_J6_PrivilegeIsCheckedBeforeArguments) {
   for (const MessageType type :
        {MessageType::kControl, MessageType::kIntroduce, MessageType::kRelease,
         MessageType::kIsDomainIntroduced, MessageType::kResume, MessageType::kSetTarget,
         MessageType::kSetFeature, MessageType::kGetQuota, MessageType::kSetQuota}) {
     EXPECT_EQ(ask(guest_, type, ""), "!EACCES");
-    EXPECT_EQ(ask(guest_, type, "", 77), "!EACCES") << "before the transaction, too";
+    EXPECT_EQ(ask(guest_, type, "", 77), "!EACCES") << "privilege is checked before tx_id";
   }
 }
 
-TEST_F(Guest, B19_GuestsMayAskForTheirOwnFeaturesOnly) {
+TEST_F(Guest, B19_CanQueryOnlyOwnFeatures) {
   EXPECT_EQ(ask(guest_, MessageType::kGetFeature, ""), "15|");
   EXPECT_EQ(ask(guest_, MessageType::kGetFeature, "|"), "!EACCES");
   EXPECT_EQ(ask(guest_, MessageType::kGetFeature, "6|"), "!EACCES");
 }
 
-TEST_F(Guest, B1_B2_B4_C9_RightsAreThoseOfTheList) {
+TEST_F(Guest, B1_B2_B4_C9_EnforcesNodePermissions) {
   EXPECT_EQ(ask(guest_, MessageType::kRead, "/pub|"), "");
   EXPECT_EQ(ask(guest_, MessageType::kRead, "/pub/priv|"), "!EACCES");
   EXPECT_EQ(ask(guest_, MessageType::kWrite, "/pub|x"), "!EACCES");
   EXPECT_EQ(ask(guest_, MessageType::kRm, "/pub|"), "!EACCES");
-  EXPECT_EQ(ask(guest_, MessageType::kMkdir, "/pub|"), "!EACCES") << "B3: though it is there";
+  EXPECT_EQ(ask(guest_, MessageType::kMkdir, "/pub|"), "!EACCES") << "B3: even if the node exists";
   EXPECT_EQ(ask(guest_, MessageType::kWrite, "/home|x"), "OK|");
   EXPECT_EQ(ask(guest_, MessageType::kRm, "/|"), "!EACCES");
 }
 
-TEST_F(Guest, C11_C12_AGuestOwnsWhatItCreatesWherever) {
+TEST_F(Guest, C11_C12_OwnsEveryNodeItCreates) {
   dom0(MessageType::kSetPerms, "/pub|n0|b5|");
   EXPECT_EQ(ask(guest_, MessageType::kWrite, "/pub/mine|x"), "OK|");
   EXPECT_EQ(ask(guest_, MessageType::kGetPerms, "/pub/mine|"), "n5|b5|");
@@ -168,20 +170,20 @@ TEST_F(Guest, C11_C12_AGuestOwnsWhatItCreatesWherever) {
   EXPECT_EQ(ask(stub_domain, MessageType::kSetPerms, "/home|n5|r9|"), "OK|");
 }
 
-TEST_F(Guest, B8_6_J12_XSA352_AGuestCannotGiveANodeAway) {
+TEST_F(Guest, B8_6_J12_XSA352_CannotChangeNodeOwner) {
   EXPECT_EQ(ask(guest_, MessageType::kSetPerms, "/home|n6|"), "!EPERM");
   EXPECT_EQ(ask(guest_, MessageType::kSetPerms, "/home|n5|w6|"), "OK|");
   EXPECT_EQ(ask(guest_, MessageType::kSetPerms, "/pub|n5|"), "!EACCES");
   EXPECT_EQ(dom0(MessageType::kGetPerms, "/home|"), "n5|w6|");
 }
 
-TEST_F(Guest, C14_TheTruthIsForThoseWhoMayRead) {
+TEST_F(Guest, C14_EnoentRequiresReadableAncestor) {
   EXPECT_EQ(ask(guest_, MessageType::kRead, "/pub/missing|"), "!ENOENT");
   EXPECT_EQ(ask(guest_, MessageType::kRead, "/tool/missing|"), "!EACCES");
   EXPECT_EQ(ask(guest_, MessageType::kRead, "/home/a/b|"), "!ENOENT");
 }
 
-TEST_F(Guest, C4_K3_RelativePathsBeginAtTheGuestsHome) {
+TEST_F(Guest, C4_K3_RelativePathsResolveAgainstDomainPath) {
   dom0(MessageType::kWrite, "/local/domain/5|");
   dom0(MessageType::kSetPerms, "/local/domain/5|n5|");
   EXPECT_EQ(ask(guest_, MessageType::kWrite, "device/vif/0|x"), "OK|");
@@ -192,14 +194,14 @@ TEST_F(Guest, C4_K3_RelativePathsBeginAtTheGuestsHome) {
   EXPECT_THAT(heard(guest_), ElementsAre("device/vif/0"));
 }
 
-TEST_F(Guest, B9_AGuestMayWatchAnythingAndHearsItsInitialEvent) {
+TEST_F(Guest, B9_CanWatchAnyPathAndReceivesInitialEvent) {
   for (const char* path : {"/", "/pub/priv", "/not/there", "@introduceDomain"}) {
     EXPECT_EQ(ask(guest_, MessageType::kWatch, std::string(path) + "|t|"), "OK|");
     EXPECT_THAT(heard(guest_), ElementsAre(path));
   }
 }
 
-TEST_F(Guest, D8_J6_XSA115_EventsOfWhatCannotBeReadAreNotSent) {
+TEST_F(Guest, D8_J6_XSA115_ReceivesNoEventsForUnreadableNodes) {
   ask(guest_, MessageType::kWatch, "/|t|");
   (void)heard(guest_);
   dom0(MessageType::kWrite, "/tool/hidden|x");
@@ -210,7 +212,7 @@ TEST_F(Guest, D8_J6_XSA115_EventsOfWhatCannotBeReadAreNotSent) {
   EXPECT_THAT(heard(guest_), ElementsAre("/pub"));
 }
 
-TEST_F(Guest, D9_AReadableParentIsEnoughToHear) {
+TEST_F(Guest, D9_ReceivesEventsIfParentIsReadable) {
   ask(guest_, MessageType::kWatch, "/pub|t|");
   (void)heard(guest_);
   dom0(MessageType::kWrite, "/pub/priv|x");
@@ -219,7 +221,7 @@ TEST_F(Guest, D9_AReadableParentIsEnoughToHear) {
   EXPECT_THAT(heard(guest_), ElementsAre("/pub/priv"));
 }
 
-TEST_F(Guest, D7_WhoCouldReadBeforeStillHearsOfTheChange) {
+TEST_F(Guest, D7_ReceivesEventIfNodeWasReadableBeforeChange) {
   dom0(MessageType::kWrite, "/tool/open|x");
   dom0(MessageType::kSetPerms, "/tool/open|n0|r5|");
   ask(guest_, MessageType::kWatch, "/tool/open|t|");
@@ -234,16 +236,16 @@ TEST_F(Guest, D7_WhoCouldReadBeforeStillHearsOfTheChange) {
   EXPECT_THAT(heard(guest_), ElementsAre("/tool/open"));
 }
 
-TEST_F(Guest, D13_RemovalInATransactionIsJudgedByTheNodesOldListAlone) {
+TEST_F(Guest, D13_TransactionalRemovalChecksOnlyOldNodePermissions) {
   ask(guest_, MessageType::kWatch, "/pub|t|");
   (void)heard(guest_);
   ask(dom0_, MessageType::kTransactionStart, "|");
   ask(dom0_, MessageType::kRm, "/pub/priv|", 1);
   ask(dom0_, MessageType::kTransactionEnd, "T|", 1);
-  EXPECT_THAT(heard(guest_), IsEmpty()) << "its readable parent is not consulted";
+  EXPECT_THAT(heard(guest_), IsEmpty()) << "the parent's permissions must be ignored";
 }
 
-TEST_F(Guest, C5_GuestsHave2048BytesBelowTheirPrefix) {
+TEST_F(Guest, C5_PathLimitIs2048BytesBelowDomainPath) {
   const std::string home = "/local/domain/5";
   dom0(MessageType::kWrite, home + "|");
   dom0(MessageType::kSetPerms, home + "|n5|");
@@ -253,8 +255,8 @@ TEST_F(Guest, C5_GuestsHave2048BytesBelowTheirPrefix) {
   EXPECT_EQ(ask(guest_, MessageType::kWrite, longest + "p|x"), "!EINVAL");
 }
 
-TEST(Outbox, Bug_AnEventSentInPartIsForgottenByItsWholeText) {
-  // 16 KiB of output go out with the cut in the middle of an event, then the rest.
+TEST(Outbox, Bug_PartiallySentEventIsRemovedFromDuplicateIndex) {
+  // Send the output in chunks that end in the middle of an event.
   test::AttachedOutbox outbox;
   for (int i = 0; i < 10; ++i) {
     EXPECT_TRUE(outbox.append_event("/" + std::to_string(i), std::string(4000, 't'), true, 0, 0));
@@ -262,7 +264,8 @@ TEST(Outbox, Bug_AnEventSentInPartIsForgottenByItsWholeText) {
   outbox.sent(30'000);
   while (!outbox.empty()) outbox.sent(std::min<std::size_t>(outbox.sendable().size(), 777));
   EXPECT_EQ(outbox.unsent_event_bytes(), 0U);
-  EXPECT_TRUE(outbox.append_event("/7", std::string(4000, 't'), true, 0, 0)) << "sent, not queued";
+  EXPECT_TRUE(outbox.append_event("/7", std::string(4000, 't'), true, 0, 0))
+      << "a sent event is not a duplicate";
   EXPECT_FALSE(outbox.append_event("/7", std::string(4000, 't'), true, 0, 0));
 }
 

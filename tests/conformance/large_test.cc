@@ -1,4 +1,4 @@
-// Large directories and deep paths are unremarkable.
+// Tests for very large directories and very deep paths.
 #include <algorithm>
 #include <cstdio>
 #include <fstream>
@@ -15,7 +15,8 @@ constexpr std::uint32_t kChildren = 100'000;
 
 class Large : public Conformance {
  protected:
-  /// Seconds that `count` requests made by `make(i)` take, pipelined in pieces.
+  /// Sends the `count` requests built by `make(i)` in pipelined batches. Returns the elapsed time
+  /// in seconds.
   template <typename Make>
   static double timed(Client& client, std::uint32_t count, Make make) {
     const auto begin = steady_clock::now();
@@ -40,7 +41,8 @@ class Large : public Conformance {
     });
   }
 
-  /// Seconds that the daemon's main thread works for create(). A busy machine does not add to them.
+  /// Runs create() and returns the CPU time of the daemon's main thread in seconds. Unlike elapsed
+  /// time, this does not depend on system load.
   static double cost_to_create(Client& client, const std::string& parent, std::uint32_t first,
                                std::uint32_t count) {
     const auto worked = [file = "/proc/" + std::to_string(daemon_pid()) + "/schedstat"] {
@@ -53,7 +55,7 @@ class Large : public Conformance {
     return worked() - before;
   }
 
-  /// The list by DIRECTORY_PART; how many requests it took in `requests`.
+  /// Reads a whole directory with DIRECTORY_PART and stores the number of requests in `requests`.
   static std::string list_all(Client& client, const std::string& path, int& requests,
                               std::uint32_t tx = 0) {
     std::string names;
@@ -73,15 +75,15 @@ class Large : public Conformance {
   }
 };
 
-TEST_F(Large, B5_B6_AHundredThousandChildren) {
+TEST_F(Large, B5_B6_HandlesHundredThousandChildren) {
   Client client = connect();
   const double few = cost_to_create(client, at("/few"), 0, 2000);
   const double first = create(client, at("/many"), 0, kChildren - 2000);
   const double last = cost_to_create(client, at("/many"), kChildren - 2000, 2000);
-  std::printf("%.1f us per child at first, %.1f us behind %u\n", few / 2000 * 1e6,
+  std::printf("%.1f us per child initially, %.1f us with %u children\n", few / 2000 * 1e6,
               last / 2000 * 1e6, kChildren);
-  EXPECT_GT(few, 0) << "the kernel does not say what a thread has worked";
-  EXPECT_LT(last, 20 * few + 0.5) << "cost of one more child grows with their number";
+  EXPECT_GT(few, 0) << "the kernel does not report per-thread CPU time";
+  EXPECT_LT(last, 20 * few + 0.5) << "insertion cost grows with the directory size";
   EXPECT_LT(first, 120.0);
 
   EXPECT_EQ(client.ask(kDirectory, {at("/many")}), "!E2BIG");
@@ -91,11 +93,11 @@ TEST_F(Large, B5_B6_AHundredThousandChildren) {
   const auto begin = steady_clock::now();
   EXPECT_TRUE(list_all(client, at("/many"), requests) == expected);
   const double took = std::chrono::duration<double>(steady_clock::now() - begin).count();
-  std::printf("listed by %d DIRECTORY_PART in %.0f ms\n", requests, took * 1e3);
+  std::printf("listed with %d DIRECTORY_PART requests in %.0f ms\n", requests, took * 1e3);
   EXPECT_LT(requests, 200);
   EXPECT_LT(took, 10.0);
 
-  // A transaction sees the same, and one child of the middle goes and comes back at the end.
+  // A transaction sees the same children. Removing and recreating one moves it to the end.
   const std::uint32_t tx = client.start();
   ASSERT_EQ(client.rm(at("/many/50000"), tx), kOk);
   ASSERT_EQ(client.write(at("/many/50000"), "again", tx), kOk);
@@ -112,7 +114,7 @@ TEST_F(Large, B5_B6_AHundredThousandChildren) {
   EXPECT_EQ(client.control({"check"}), "OK");
 }
 
-TEST_F(Large, J18_XSA418_APathOfAThousandComponents) {
+TEST_F(Large, J18_XSA418_HandlesPathWithThousandComponents) {
   Client client = connect();
   std::string path;
   for (int i = 0; i < 1500; ++i) path += i % 2 == 0 ? "/a" : "/b";
@@ -137,7 +139,7 @@ TEST_F(Large, J18_XSA418_APathOfAThousandComponents) {
   EXPECT_EQ(client.read(thousand), "!ENOENT");
 }
 
-TEST_F(Large, B5_ALargeDirectorySurvivesARestart) {
+TEST_F(Large, B5_LargeDirectorySurvivesRestart) {
   VxenstoredProcess other({.parent_dir = "/dev/shm"});
   std::string path;
   for (int i = 0; i < 1000; ++i) path += "/d";
@@ -155,10 +157,10 @@ TEST_F(Large, B5_ALargeDirectorySurvivesARestart) {
   EXPECT_EQ(client.read(path), "deep");
 }
 
-/// The directory that xapi's clients list on a host with many domains.
+/// Provides a large /vm directory, which xapi's clients list on hosts with many domains.
 class LongDirectories : public testing::Test {
  protected:
-  static constexpr int kDomains = 6000;  // 222,000 bytes: more than a socket takes at once
+  static constexpr int kDomains = 6000;  // The 222,000-byte listing exceeds the socket buffer.
 
   std::string make_domains(Client& client) {
     std::string expected;
@@ -176,7 +178,7 @@ class LongDirectories : public testing::Test {
   Client client{daemon.socket_path()};
 };
 
-TEST_F(LongDirectories, B5_B0_6_AreAnsweredWholeWhereThatIsConfigured) {
+TEST_F(LongDirectories, B5_B0_6_SendsWholeListingWhenEnabled) {
   const std::string expected = make_domains(client);
   EXPECT_TRUE(client.ask(kDirectory, {"/vm"}) == expected);
   const std::uint32_t tx = client.start();
@@ -185,8 +187,9 @@ TEST_F(LongDirectories, B5_B0_6_AreAnsweredWholeWhereThatIsConfigured) {
   EXPECT_EQ(client.read("/vm"), "");
 }
 
-// The rest of it lies in the session area, where the next daemon has to find the end of it.
-TEST_F(LongDirectories, AreReadToTheirEndAfterTheDaemonWasKilled) {
+// The unsent part of a reply is stored in the session area, and the restarted daemon must determine
+// where that reply ends.
+TEST_F(LongDirectories, PartlySentReplySurvivesDaemonCrash) {
   const std::string expected = make_domains(client);
   for (std::uint32_t id = 1; id <= 3; ++id) client.send({kDirectory, id, 0, zstrings({"/vm"})});
   std::this_thread::sleep_for(std::chrono::milliseconds(300));

@@ -1,5 +1,5 @@
-// Debian's own init script with the packages' own daemons, as a host and an update of its packages
-// run it. Only the paths in it are changed.
+// Runs Debian's Xen init script and the packaged daemons as they are run at boot and during a
+// package upgrade. Only the paths in the script are modified.
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/prctl.h>
@@ -27,7 +27,8 @@ namespace fs = std::filesystem;
 constexpr const char* kScript = "/etc/init.d/xen";
 constexpr const char* kHelpers = "/usr/lib/xen-common/bin";
 
-// A container may not lower the score, and choom(1) runs nothing then.
+// A replacement for choom(1). A container may not be allowed to lower the OOM score, in which case
+// the real choom would not run the command.
 constexpr const char* kChoom =
     "#!/bin/sh\n"
     "shift 2\n"
@@ -38,12 +39,12 @@ using support::contents;
 class DebianHost : public ::testing::Test {
  protected:
   DebianHost() {
-    // What the script starts in the background is ours to wait for.
+    // Become the reaper of the daemons that the script starts in the background.
     (void)::prctl(PR_SET_CHILD_SUBREAPER, 1);
     support::require_program(kScript, "tools/check installs it");
     write("sys/hypervisor/type", "xen\n");
     write("sys/hypervisor/version/major", "4\n");
-    // xen-4.17 is the folder of Xen 4.17's programs.
+    // Derive the minor version from the installation directory, e.g. xen-4.17.
     const fs::path folder = fs::path(support::xen_program("xenstored")).parent_path().parent_path();
     write("sys/hypervisor/version/minor", folder.extension().string().substr(1) + "\n");
     write("proc/xen/capabilities", "control_d\n");
@@ -69,7 +70,7 @@ class DebianHost : public ::testing::Test {
   [[nodiscard]] std::string in(const std::string& name) const { return dir_.path() + "/" + name; }
   [[nodiscard]] std::string socket() const { return in("run/xenstored/socket"); }
 
-  /// Exit status of the script.
+  /// Runs the init script and returns its exit status, or -1 if it was killed or timed out.
   int run(const std::string& action) {
     support::Command command{
         .argv = {in("init"), action},
@@ -81,7 +82,7 @@ class DebianHost : public ::testing::Test {
     support::ChildProcess script(command);
     std::optional<int> status;
     for (int i = 0; i < 12'000 && !status; ++i) {
-      // Or the script, which ends it, would wait for us.
+      // Reap xenconsoled. The script waits for it to disappear and would hang on a zombie.
       if (console != 0) (void)::waitpid(console, nullptr, WNOHANG);
       status = script.wait(std::chrono::milliseconds(10));
     }
@@ -89,7 +90,7 @@ class DebianHost : public ::testing::Test {
   }
   [[nodiscard]] std::string output() const { return contents(in("output")); }
 
-  /// Of a daemon that runs; 0: none does.
+  /// Returns the PID of the named daemon, or 0 if it is not running.
   [[nodiscard]] pid_t pid_of(const std::string& daemon) const {
     const std::string text = contents(in("run/" + daemon + ".pid"));
     const pid_t pid = text.empty() ? 0 : std::stoi(text);
@@ -98,7 +99,7 @@ class DebianHost : public ::testing::Test {
     return pid > 0 && ::kill(pid, 0) == 0 ? pid : 0;
   }
 
-  /// xenconsoled writes its pid file after the script has ended.
+  /// Polls for xenconsoled, which writes its PID file after the script has exited.
   [[nodiscard]] bool console_runs() const {
     for (int i = 0; i < 1000 && pid_of("xenconsoled") == 0; ++i) ::usleep(10'000);
     return pid_of("xenconsoled") != 0;
@@ -112,7 +113,7 @@ class DebianHost : public ::testing::Test {
     std::ofstream(in(name)) << text;
   }
 
-  /// A packaged script with this host's files in our directory.
+  /// Copies a packaged script into the test directory and redirects its host paths there.
   void install(const std::string& from, const std::string& name) const {
     std::string text = contents(from);
     const std::pair<std::string, std::string> paths[] = {
@@ -136,10 +137,10 @@ class DebianHost : public ::testing::Test {
   support::FakeMachine machine_;
 };
 
-// xen-utils stops the script's daemons before its files are replaced and starts them
-// afterwards. The script knows a running xenstored by the packages' files only, and starts ours
-// once more.
-TEST_F(DebianHost, Bug_I7_AnUpdateOfXensPackagesEndsWithAllDaemonsRunning) {
+// During an upgrade, xen-utils stops the script's daemons, replaces its files and starts the
+// daemons again. The script recognises only the packaged binaries as a running xenstored, so it
+// starts vxenstored a second time.
+TEST_F(DebianHost, Bug_I7_AllDaemonsRunAfterXenPackageUpgrade) {
   ASSERT_EQ(run("start"), 0) << output();
   const pid_t xenstored = pid_of("xenstore");
   ASSERT_NE(xenstored, 0);
@@ -151,12 +152,12 @@ TEST_F(DebianHost, Bug_I7_AnUpdateOfXensPackagesEndsWithAllDaemonsRunning) {
   ASSERT_EQ(pid_of("xenconsoled"), 0);
   EXPECT_EQ(run("start"), 0) << output();
   EXPECT_TRUE(console_runs()) << output();
-  EXPECT_EQ(pid_of("xenstore"), xenstored) << "it is another one";
-  EXPECT_EQ(client.read("/local/domain/0/domid"), "0") << "who was connected still is";
+  EXPECT_EQ(pid_of("xenstore"), xenstored) << "the daemon was replaced";
+  EXPECT_EQ(client.read("/local/domain/0/domid"), "0") << "the client must stay connected";
 }
 
-// `sos report` saves the store where that prints one number.
-TEST_F(DebianHost, Bug_I8_PidofXenstoredFindsOneOfOurTwoProcesses) {
+// `sos report` dumps the store only if `pidof xenstored` prints exactly one PID.
+TEST_F(DebianHost, Bug_I8_PidofXenstoredFindsExactlyOneProcess) {
   ASSERT_EQ(run("start"), 0) << output();
   const pid_t supervisor = pid_of("xenstore");
   const std::string process = std::to_string(supervisor);
@@ -165,7 +166,7 @@ TEST_F(DebianHost, Bug_I8_PidofXenstoredFindsOneOfOurTwoProcesses) {
   ASSERT_TRUE(children >> daemon);
   support::ChildProcess pidof(
       {.argv = {"/bin/pidof", "xenstored"}, .env = {}, .unset = {}, .output = in("pids")});
-  ASSERT_EQ(pidof.wait(support::kPatience), 0) << "it finds none";
+  ASSERT_EQ(pidof.wait(support::kPatience), 0) << "pidof found no process";
   std::istringstream pids(contents(in("pids")));
   int ours = 0;
   for (pid_t pid = 0; pids >> pid;) ours += pid == supervisor || pid == daemon ? 1 : 0;

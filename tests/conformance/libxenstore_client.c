@@ -1,5 +1,5 @@
-/* Every call of libxenstore against the daemon at $XENSTORED_RUNDIR/socket.
- * Prints "all passed" and exits 0, or names the line that did not hold. */
+/* Exercises every libxenstore function against the daemon at $XENSTORED_RUNDIR/socket.
+ * Prints "all passed" and exits with 0, or prints the first failed check and exits with 1. */
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
@@ -30,13 +30,13 @@ static int value_is(struct xs_handle* xs, xs_transaction_t tx, const char* path,
   return same;
 }
 
-static int is_text(char* text, const char* expected) {
+static int string_is(char* text, const char* expected) {
   const int same = text != NULL && strcmp(text, expected) == 0;
   free(text);
   return same;
 }
 
-static void nodes(struct xs_handle* xs) {
+static void test_nodes(struct xs_handle* xs) {
   unsigned int length = 0;
   CHECK(xs_mkdir(xs, XBT_NULL, kRoot));
   CHECK(xs_mkdir(xs, XBT_NULL, kRoot));
@@ -59,8 +59,8 @@ static void nodes(struct xs_handle* xs) {
   CHECK(!xs_rm(xs, XBT_NULL, "/libxenstore/no/such") && errno == ENOENT);
 }
 
-/* More names than one message holds: the library asks part by part. */
-static void long_directory(struct xs_handle* xs) {
+/* The listing does not fit into one message, so the library falls back to DIRECTORY_PART. */
+static void test_long_directory(struct xs_handle* xs) {
   char path[64];
   unsigned int count = 0;
   for (int i = 0; i < 1000; ++i) {
@@ -74,22 +74,22 @@ static void long_directory(struct xs_handle* xs) {
   CHECK(xs_rm(xs, XBT_NULL, "/libxenstore/many"));
 }
 
-static void permissions(struct xs_handle* xs) {
+static void test_permissions(struct xs_handle* xs) {
   struct xs_permissions set[2] = {{.id = 0, .perms = XS_PERM_NONE},
                                   {.id = 5, .perms = XS_PERM_READ | XS_PERM_WRITE}};
   unsigned int count = 0;
   CHECK(xs_set_permissions(xs, XBT_NULL, "/libxenstore/a", set, 2));
-  struct xs_permissions* got = xs_get_permissions(xs, XBT_NULL, "/libxenstore/a", &count);
-  CHECK(got != NULL && count == 2);
-  CHECK(got[0].id == 0 && got[0].perms == XS_PERM_NONE);
-  CHECK(got[1].id == 5 && got[1].perms == (XS_PERM_READ | XS_PERM_WRITE));
-  free(got);
+  struct xs_permissions* actual = xs_get_permissions(xs, XBT_NULL, "/libxenstore/a", &count);
+  CHECK(actual != NULL && count == 2);
+  CHECK(actual[0].id == 0 && actual[0].perms == XS_PERM_NONE);
+  CHECK(actual[1].id == 5 && actual[1].perms == (XS_PERM_READ | XS_PERM_WRITE));
+  free(actual);
   CHECK(xs_get_permissions(xs, XBT_NULL, "/libxenstore/missing", &count) == NULL);
   CHECK(errno == ENOENT);
   CHECK(xs_strings_to_perms(set, 2, "n0\0r7") && set[1].id == 7);
 }
 
-static void transactions(struct xs_handle* xs, struct xs_handle* other) {
+static void test_transactions(struct xs_handle* xs, struct xs_handle* other) {
   unsigned int length = 0;
   xs_transaction_t tx = xs_transaction_start(xs);
   CHECK(tx != XBT_NULL);
@@ -119,7 +119,7 @@ static int event_is(char** event, const char* path, const char* token) {
   return same;
 }
 
-static void watches(struct xs_handle* xs, struct xs_handle* other) {
+static void test_watches(struct xs_handle* xs, struct xs_handle* other) {
   unsigned int count = 0;
   struct pollfd readable = {.fd = xs_fileno(xs), .events = POLLIN};
   CHECK(readable.fd >= 0);
@@ -139,9 +139,9 @@ static void watches(struct xs_handle* xs, struct xs_handle* other) {
   CHECK(xs_check_watch(xs) == NULL && errno == EAGAIN);
 }
 
-/* Without Xen there are no guests to introduce: each call must say so. */
-static void domains(struct xs_handle* xs) {
-  CHECK(is_text(xs_get_domain_path(xs, 7), "/local/domain/7"));
+/* The daemon runs without Xen, so every operation on a guest must fail. */
+static void test_domains(struct xs_handle* xs) {
+  CHECK(string_is(xs_get_domain_path(xs, 7), "/local/domain/7"));
   CHECK(xs_is_domain_introduced(xs, 0));
   CHECK(!xs_is_domain_introduced(xs, 7));
   CHECK(!xs_introduce_domain(xs, 7, 1, 1) && errno == EINVAL);
@@ -149,36 +149,36 @@ static void domains(struct xs_handle* xs) {
   CHECK(!xs_resume_domain(xs, 7) && errno == ENOENT);
   CHECK(!xs_release_domain(xs, 7) && errno == ENOENT);
   CHECK(!xs_release_domain(xs, 0) && errno == EINVAL);
-  /* Gone from the protocol; the library answers by itself or with ENOSYS. */
+  /* RESTRICT was removed from the protocol. The call fails locally or with ENOSYS. */
   CHECK(!xs_restrict(xs, 7));
   CHECK(xs_path_is_subpath("/a", "/a/b") && !xs_path_is_subpath("/a", "/ab"));
 }
 
-static void control(struct xs_handle* xs) {
+static void test_control(struct xs_handle* xs) {
   char help[] = "help";
   char text[] = "from the C client";
-  CHECK(is_text(xs_control_command(xs, "check", NULL, 0), "OK"));
-  CHECK(is_text(xs_control_command(xs, "print", text, sizeof text), "OK"));
-  CHECK(is_text(xs_debug_command(xs, "print", text, sizeof text), "OK"));
-  char* answer = xs_control_command(xs, help, NULL, 0);
-  CHECK(answer != NULL && strstr(answer, "memreport") != NULL);
-  free(answer);
+  CHECK(string_is(xs_control_command(xs, "check", NULL, 0), "OK"));
+  CHECK(string_is(xs_control_command(xs, "print", text, sizeof text), "OK"));
+  CHECK(string_is(xs_debug_command(xs, "print", text, sizeof text), "OK"));
+  char* reply = xs_control_command(xs, help, NULL, 0);
+  CHECK(reply != NULL && strstr(reply, "memreport") != NULL);
+  free(reply);
   CHECK(xs_control_command(xs, "nonsense", NULL, 0) == NULL && errno == EINVAL);
 }
 
-/* Where the library looks for the daemon (A1). */
-static void places(void) {
+/* Checks how the library resolves the daemon's socket path (A1). */
+static void test_socket_paths(void) {
   char expected[512];
   CHECK(strcmp(xs_daemon_rundir(), getenv("XENSTORED_RUNDIR")) == 0);
   snprintf(expected, sizeof expected, "%s/socket", getenv("XENSTORED_RUNDIR"));
   CHECK(strcmp(xs_daemon_socket(), expected) == 0);
   CHECK(xs_daemon_socket_ro() != NULL);
-  CHECK(xs_suspend_evtchn_port(7) == -1); /* reads a node that is not there */
+  CHECK(xs_suspend_evtchn_port(7) == -1); /* Reads a nonexistent node. */
   CHECK(xs_write_all(STDOUT_FILENO, "", 0));
 }
 
-/* The deprecated ways to open, and a handle that a child leaves behind. */
-static void handles(void) {
+/* Checks the deprecated open functions, and that a handle survives cleanup in a forked child. */
+static void test_handles(void) {
   unsigned int length = 0;
   struct xs_handle* xs = xs_daemon_open();
   CHECK(xs != NULL);
@@ -214,15 +214,15 @@ int main(void) {
   struct xs_handle* xs = xs_open(0);
   struct xs_handle* other = xs_open(0);
   CHECK(xs != NULL && other != NULL);
-  nodes(xs);
-  long_directory(xs);
-  permissions(xs);
-  transactions(xs, other);
-  watches(xs, other);
-  domains(xs);
-  control(xs);
-  handles();
-  places();
+  test_nodes(xs);
+  test_long_directory(xs);
+  test_permissions(xs);
+  test_transactions(xs, other);
+  test_watches(xs, other);
+  test_domains(xs);
+  test_control(xs);
+  test_handles();
+  test_socket_paths();
   CHECK(xs_rm(xs, XBT_NULL, kRoot));
   xs_close(other);
   xs_close(xs);

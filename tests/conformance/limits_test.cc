@@ -1,6 +1,6 @@
-// What bad clients can do to others and to memory. An instrumented build does the same and leaves
-// out what times and sizes mean nothing there. VXS_BARS=1 asks for the bar of times itself instead
-// of ten times as much.
+// Tests that misbehaving clients have a bounded effect on other clients' latency and on the
+// daemon's memory usage. Sanitizer builds run the same workloads but skip the latency and memory
+// checks. The latency threshold is relaxed tenfold unless VXS_BARS=1 is set.
 #include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -31,7 +31,7 @@ constexpr bool kMeasures = true;
 #endif
 
 constexpr int kBadClients = 62;
-/// With every one of them all bad clients have their turn, so that a few say enough.
+/// The daemon serves all misbehaving clients during each READ, so a small sample is sufficient.
 const int kReads = getenv("VXS_BARS") != nullptr ? 3000 : 500;
 constexpr std::size_t kMiB = 1 << 20;
 
@@ -43,7 +43,7 @@ std::size_t resident_bytes(pid_t pid) {
   return resident * static_cast<std::size_t>(sysconf(_SC_PAGESIZE));
 }
 
-/// CPU the process used, in clock ticks.
+/// Returns the CPU time used by a process, in clock ticks.
 long cpu_ticks(pid_t pid) {
   std::ifstream file("/proc/" + std::to_string(pid) + "/stat");
   std::string word;
@@ -60,7 +60,8 @@ std::string reads_of(const std::string& path, int count) {
   return bytes;
 }
 
-/// Sends what goes in now. False if the peer is gone.
+/// Sends as much of `bytes` as possible without blocking, starting at offset `sent`, and advances
+/// `sent`. Returns false if the connection is closed.
 bool push(Client& client, std::string_view bytes, std::size_t& sent) {
   while (sent < bytes.size()) {
     const ssize_t count =
@@ -71,14 +72,14 @@ bool push(Client& client, std::string_view bytes, std::size_t& sent) {
   return true;
 }
 
-/// Reads and forgets what is there.
+/// Discards all pending input.
 void discard(Client& client) {
   char buffer[65536];
   while (::recv(client.fd(), buffer, sizeof buffer, MSG_DONTWAIT) > 0) {
   }
 }
 
-/// How long a thread was ready to run and did not, in its life.
+/// Returns the total time that a thread has been runnable but waiting for a CPU.
 microseconds waited_for_cpu(const std::string& task) {
   std::ifstream file("/proc/" + task + "/schedstat");
   long on_cpu = 0;
@@ -88,12 +89,12 @@ microseconds waited_for_cpu(const std::string& task) {
 }
 
 struct Latency {
-  microseconds p99{};      ///< as the client sees it
-  microseconds p99_own{};  ///< without the time in which either side waited for a processor
+  microseconds p99{};      ///< As observed by the client.
+  microseconds p99_own{};  ///< Excluding the time that either side waited for a CPU.
 };
 
-/// A daemon that is kept busy loses its processor to whatever else runs on the machine; that is
-/// the scheduler's doing, and p99_own leaves it out.
+/// Measures the latency of `count` READs. A busy daemon is often preempted by unrelated processes;
+/// `p99_adjusted` excludes this scheduling delay.
 Latency latency_of_reads(Client& client, pid_t daemon, const std::string& path, int count) {
   const std::string server = std::to_string(daemon);
   std::vector<microseconds> times;
@@ -116,8 +117,8 @@ Latency latency_of_reads(Client& client, pid_t daemon, const std::string& path, 
   return {.p99 = p99(times), .p99_own = p99(own)};
 }
 
-/// A third stalls with full buffers, a third stops in the middle of a message, a third floods:
-/// pipelined requests as fast as they go, and headers of garbage.
+/// A set of misbehaving clients. One third stall with full buffers, one third stop in the middle of
+/// a message, and one third flood the daemon with pipelined requests or invalid headers.
 class BadClients {
  public:
   BadClients(const std::string& socket_path, const std::string& large) : socket_path_(socket_path) {
@@ -161,7 +162,7 @@ class BadClients {
         push(flooding_[i], requests, sent[i]);
         discard(flooding_[i]);
       }
-      // The first one is thrown out for its header every time, and comes back.
+      // The first client sends an invalid header, is disconnected and reconnects.
       std::string garbage(512, '\0');
       for (char& byte : garbage) byte = static_cast<char>(random());
       std::size_t all = 0;
@@ -179,7 +180,7 @@ class BadClients {
 
 class Limits : public Conformance {};
 
-TEST_F(Limits, J14_BadClientsCostOthersLittleTimeAndTheDaemonLittleMemory) {
+TEST_F(Limits, J14_BadClientsHaveBoundedLatencyAndMemoryImpact) {
   Client client = connect();
   ASSERT_EQ(client.write(at(), "value"), kOk);
   ASSERT_EQ(client.write(at("/large"), std::string(4000, 'v')), kOk);
@@ -195,7 +196,7 @@ TEST_F(Limits, J14_BadClientsCostOthersLittleTimeAndTheDaemonLittleMemory) {
     after = resident_bytes(daemon);
   }
   std::printf(
-      "p99 alone %ld us (own %ld), beside %d bad clients %ld us (own %ld); memory %+ld KiB\n",
+      "p99 idle %ld us (adjusted %ld), with %d bad clients %ld us (adjusted %ld); RSS %+ld KiB\n",
       static_cast<long>(alone.p99.count()), static_cast<long>(alone.p99_own.count()), kBadClients,
       static_cast<long>(crowded.p99.count()), static_cast<long>(crowded.p99_own.count()),
       (static_cast<long>(after) - static_cast<long>(before)) / 1024);
@@ -206,11 +207,12 @@ TEST_F(Limits, J14_BadClientsCostOthersLittleTimeAndTheDaemonLittleMemory) {
   EXPECT_LE(after, before + 2 * kMiB * kBadClients);
 }
 
-TEST_F(Limits, J14_AClientWith256KiBUnsentIsNoLongerRead) {
+TEST_F(Limits, J14_ThrottlesClientWith256KiBOfUnsentOutput) {
   Client client = connect();
   ASSERT_EQ(client.write(at(), std::string(4000, 'v')), kOk);
   Client stalled = connect();
-  // Far more replies than the daemon and the socket hold, then a request whose effect shows.
+  // Request far more data than the daemon and the socket can buffer, then send a MKDIR whose effect
+  // another client can observe.
   const int reads = 600;
   stalled.send_bytes(reads_of(at(), reads) + encode({kMkdir, 1, 0, zstrings({at("/mark")})}));
   std::this_thread::sleep_for(milliseconds(300));
@@ -220,7 +222,7 @@ TEST_F(Limits, J14_AClientWith256KiBUnsentIsNoLongerRead) {
   EXPECT_EQ(client.read(at("/mark")), "");
 }
 
-TEST_F(Limits, J14_StalledClientsTakeAtMostTwoMiBEach) {
+TEST_F(Limits, J14_StalledClientsUseAtMostTwoMiBEach) {
   Client client = connect();
   ASSERT_EQ(client.write(at(), std::string(4000, 'v')), kOk);
   const std::size_t before = resident_bytes(daemon_pid());
@@ -242,7 +244,7 @@ TEST_F(Limits, J14_StalledClientsTakeAtMostTwoMiBEach) {
   }
 }
 
-TEST_F(Limits, J14_BeyondSixteenMiBOfUnreadEventsThereIsOneMoreForTheWatch) {
+TEST_F(Limits, J14_CoalescesUnreadEventsAboveSixteenMiB) {
   Client client = connect();
   Client watcher = connect();
   ASSERT_EQ(watcher.watch(at(), std::string(3900, 't')), kOk);
@@ -260,12 +262,12 @@ TEST_F(Limits, J14_BeyondSixteenMiBOfUnreadEventsThereIsOneMoreForTheWatch) {
     const auto event = watcher.receive(support::kPatience);
     ASSERT_TRUE(event) << "after " << events;
     last = event->payload.substr(0, event->payload.find('\0'));
-    if (events == 0) last.clear();  // of the new watch
+    if (events == 0) last.clear();  // Ignore an initial watch event.
   }
   EXPECT_LT(events, std::size_t{count});
 }
 
-TEST_F(Limits, J14_FewerUnreadEventsAreAllDeliveredThoughSentInParts) {
+TEST_F(Limits, J14_DeliversAllUnreadEventsBelowLimit) {
   Client client = connect();
   Client watcher = connect();
   ASSERT_EQ(watcher.watch(at(), std::string(3900, 't')), kOk);
@@ -279,7 +281,7 @@ TEST_F(Limits, J14_FewerUnreadEventsAreAllDeliveredThoughSentInParts) {
   EXPECT_EQ(watcher.drain().size(), count);
 }
 
-TEST_F(Limits, J16_J20_J22_RandomBytesKillNobody) {
+TEST_F(Limits, J16_J20_J22_SurvivesRandomInput) {
   std::mt19937 random(42);
   const auto below = [&random](std::size_t limit) {
     return static_cast<std::uint32_t>(random() % limit);
@@ -301,7 +303,7 @@ TEST_F(Limits, J16_J20_J22_RandomBytesKillNobody) {
     try {
       client.send_bytes(bytes);
     } catch (const WireError&) {
-      continue;  // closed for a header
+      continue;  // The daemon closed the connection after an invalid header.
     }
     if (round % 2 == 0) discard(client);
     if (round % 10 == 0) (void)other.drain();
@@ -310,11 +312,11 @@ TEST_F(Limits, J16_J20_J22_RandomBytesKillNobody) {
   EXPECT_EQ(other.control({"check"}), "OK");
 }
 
-/// A daemon with room for few more than fifty clients.
+/// Runs a daemon whose file descriptor limit allows just over 50 clients.
 class DescriptorLimit : public testing::Test {
  protected:
   ~DescriptorLimit() override {
-    if (HasFailure()) std::printf("the daemon's log:\n%s\n", daemon.output().c_str());
+    if (HasFailure()) std::printf("daemon log:\n%s\n", daemon.output().c_str());
   }
 
   [[nodiscard]] int shortages_logged() const {
@@ -344,19 +346,19 @@ TEST_F(DescriptorLimit, AcceptBacksOffWithoutDescriptorsAndRecovers) {
       WireError);
   const long before = cpu_ticks(daemon.pid());
   std::this_thread::sleep_for(milliseconds(500));
-  EXPECT_LE(cpu_ticks(daemon.pid()) - before, 20) << "it waits and does not spin";
+  EXPECT_LE(cpu_ticks(daemon.pid()) - before, 20) << "the daemon must not busy-wait";
   EXPECT_TRUE(eventually([&] { return shortages_logged() > 0; }));
   EXPECT_EQ(shortages_logged(), 1);
   EXPECT_EQ(clients[0].read("/a"), "v");
 
   clients.erase(clients.begin() + 1, clients.begin() + 70);
   for (std::size_t i = 1; i + 1 < clients.size(); ++i) EXPECT_EQ(clients[i].read("/a"), "v") << i;
-  EXPECT_EQ(clients.back().receive()->payload, "v") << "the request it sent while it waited";
+  EXPECT_EQ(clients.back().receive()->payload, "v") << "reply to the request sent before accept";
   EXPECT_EQ(clients.back().write("/b", "w"), kOk);
 }
 
-// The queue is found empty between two shortages, so each would have its line.
-TEST_F(DescriptorLimit, G6_ShortagesThatFollowEachOtherAreLoggedOnceInTenSeconds) {
+// The accept queue drains between shortages, so without rate limiting each one would be logged.
+TEST_F(DescriptorLimit, G6_ShortageIsLoggedAtMostEveryTenSeconds) {
   const auto begin = std::chrono::steady_clock::now();
   for (int shortage = 1; shortage <= 5; ++shortage) {
     std::vector<Client> clients;
@@ -369,18 +371,18 @@ TEST_F(DescriptorLimit, G6_ShortagesThatFollowEachOtherAreLoggedOnceInTenSeconds
   EXPECT_LE(shortages_logged(), 1 + (std::chrono::steady_clock::now() - begin) / seconds(10));
 }
 
-/// What a host runs: a daemon below its supervisor, with room for `fewer` than `clients`.
+/// A resource limit under which a supervised daemon can serve fewer than `clients` clients.
 struct Room {
   const char* name;
-  const char* limit;  ///< an option of prlimit
+  const char* limit;  ///< A prlimit(1) option.
   std::size_t clients;
 };
 
 class NoRoom : public testing::TestWithParam<Room> {
  protected:
   ~NoRoom() override {
-    if (HasFailure()) std::printf("the daemon's log:\n%s\n", daemon.output().c_str());
-    (void)daemon.terminate();  // a daemon whose supervisor is killed starts another
+    if (HasFailure()) std::printf("daemon log:\n%s\n", daemon.output().c_str());
+    (void)daemon.terminate();  // Killing the supervisor would make the daemon start a new one.
   }
 
   static std::vector<std::string> below_supervisor() {
@@ -391,7 +393,8 @@ class NoRoom : public testing::TestWithParam<Room> {
     clients.emplace_back(daemon.socket_path());
     clients.back().send({kRead, 7, 0, zstrings({"/a"})});
   }
-  /// Takes the clients that were answered from the front: they are served in their order.
+  /// Receives one reply per client and returns the number of clients that were served. Clients are
+  /// accepted in order, so these are at the front of `clients`.
   std::size_t take_answered() {
     std::size_t answered = 0;
     while (answered < clients.size() &&
@@ -412,26 +415,26 @@ class NoRoom : public testing::TestWithParam<Room> {
   std::deque<Client> clients;
 };
 
-// They were accepted and closed.
-TEST_P(NoRoom, Bug_ClientsWaitAndAreServedWhenOthersAreGone) {
+// Regression test: excess clients used to be accepted and then disconnected.
+TEST_P(NoRoom, Bug_ExcessClientsWaitUntilOthersDisconnect) {
   for (std::size_t i = 0; i < GetParam().clients; ++i) connect_more();
   const std::size_t served = take_answered();
   ASSERT_GT(served, kServedAtLeast);
-  ASSERT_LT(served, GetParam().clients) << "there was room for all";
+  ASSERT_LT(served, GetParam().clients) << "the limit was not reached";
   for (std::size_t i = served; i < clients.size(); ++i) {
     ASSERT_FALSE(clients[i].closed_by_peer(milliseconds(0))) << i << " of " << clients.size();
   }
   const long before = cpu_ticks(daemon.pid());
   std::this_thread::sleep_for(milliseconds(500));
-  EXPECT_LE(cpu_ticks(daemon.pid()) - before, 20) << "the supervisor waits and does not spin";
+  EXPECT_LE(cpu_ticks(daemon.pid()) - before, 20) << "the supervisor must not busy-wait";
 
-  // One goes, one comes in.
+  // Each disconnection admits one waiting client.
   const auto begin = std::chrono::steady_clock::now();
   while (clients.size() > served) {
     clients.pop_front();
-    ASSERT_TRUE(clients[served - 1].receive()) << clients.size() << " are left";
+    ASSERT_TRUE(clients[served - 1].receive()) << clients.size() << " clients remain";
   }
-  // Each of them would have had a line of each kind.
+  // Without rate limiting, each admitted client would cause one message of each kind.
   const auto periods = 1 + (std::chrono::steady_clock::now() - begin) / seconds(10);
   for (const char* const text :
        {"cannot accept new clients", "descriptor limit reached", "out of file descriptors"}) {
@@ -444,7 +447,7 @@ INSTANTIATE_TEST_SUITE_P(Limits, NoRoom,
                          testing::Values(
                              Room { "Descriptors", "--nofile=64:64", 100 }
 #if !defined(VXS_ASAN) && !defined(VXS_TSAN)
-                             // Address space for a session area with 256 slots.
+                             // Enough address space for a session area with 256 slots.
                              ,
                              Room{"Slots", "--as=48000000000", 320}
 #endif

@@ -1,4 +1,4 @@
-// Chapter C: which paths there are.
+// Tests for path syntax, path limits and the initial tree (conformance chapter C).
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {
@@ -11,7 +11,7 @@ class Paths : public Conformance {
   Client client_ = connect();
 };
 
-TEST_F(Paths, C1_L19_AllowedBytesAndNoOthers) {
+TEST_F(Paths, C1_L19_AcceptsOnlyValidCharacters) {
   for (int byte = 1; byte < 256; ++byte) {
     const char c = static_cast<char>(byte);
     if (c == '/') continue;
@@ -34,13 +34,13 @@ TEST_F(Paths, C2_J23_MalformedPathsAreEinvalForEveryRequest) {
   }
 }
 
-TEST_F(Paths, C4_L3_RelativePathsStartAtTheStoreDomain) {
+TEST_F(Paths, C4_L3_RelativePathsResolveAgainstStoreDomain) {
   ASSERT_EQ(client_.write("relative/key", "v"), kOk);
   EXPECT_EQ(client_.read("/local/domain/0/relative/key"), "v");
   EXPECT_EQ(client_.list("relative"), "key");
 }
 
-TEST_F(Paths, C5_L4_SocketsMayUse3072BytesAndNoMore) {
+TEST_F(Paths, C5_L4_SocketPathLimitIs3072Bytes) {
   const std::string longest = "/" + std::string(3071, 'p');
   EXPECT_EQ(client_.write(longest, "v"), kOk);
   EXPECT_EQ(client_.read(longest), "v");
@@ -48,7 +48,7 @@ TEST_F(Paths, C5_L4_SocketsMayUse3072BytesAndNoMore) {
   EXPECT_EQ(client_.rm(longest), kOk);
 }
 
-TEST_F(Paths, C5_TheLimitHoldsForTheWholePathOfARelativeOne) {
+TEST_F(Paths, C5_LimitAppliesToResolvedRelativePath) {
   const std::string base = "/local/domain/0/";
   const std::string rest(3072 - base.size(), 'p');
   EXPECT_EQ(client_.write(rest, "v"), kOk);
@@ -57,13 +57,13 @@ TEST_F(Paths, C5_TheLimitHoldsForTheWholePathOfARelativeOne) {
   EXPECT_EQ(client_.rm(rest), kOk);
 }
 
-TEST_F(Paths, C7_I12_InitialTreeHasNoMoreThanTheToolDirectory) {
+TEST_F(Paths, C7_I12_InitialTreeContainsOnlyToolDirectory) {
   const VxenstoredProcess fresh({.parent_dir = "/dev/shm"});
   Client client(fresh.socket_path());
   EXPECT_EQ(client.list("/"), "tool");
   EXPECT_EQ(client.list("/tool"), "xenstored");
   EXPECT_EQ(client.read("/tool/xenstored"), "");
-  EXPECT_EQ(client.list("/tool/xenstored"), "") << "K13: domid would mean a stub domain";
+  EXPECT_EQ(client.list("/tool/xenstored"), "") << "K13: a domid node indicates a stub domain";
   EXPECT_EQ(client.perms("/"), "n0");
   EXPECT_EQ(client.perms("/tool/xenstored"), "n0");
   EXPECT_EQ(client.perms("@introduceDomain"), "n0");
@@ -73,7 +73,7 @@ TEST_F(Paths, C8_L8_ReleaseDomainIsReadableByAll) {
   EXPECT_EQ(client_.perms("@releaseDomain"), "n0 r32757");
 }
 
-TEST_F(Paths, C9_C15_SocketsReadWhateverThePermissions) {
+TEST_F(Paths, C9_C15_SocketsBypassPermissions) {
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   ASSERT_EQ(client_.set_perms(at("/a"), "n5"), kOk);
   ASSERT_EQ(client_.set_perms(at("/a/b"), "n6 n0"), kOk);
@@ -81,7 +81,7 @@ TEST_F(Paths, C9_C15_SocketsReadWhateverThePermissions) {
   EXPECT_EQ(client_.write(at("/a/b"), "w"), kOk);
 }
 
-TEST_F(Paths, C14_ErrorIsTheTrueOneForThePrivileged) {
+TEST_F(Paths, C14_PrivilegedClientsGetEnoentForMissingNodes) {
   EXPECT_EQ(client_.read(at("/a/b/c/d")), "!ENOENT");
   EXPECT_EQ(client_.perms(at("/a/b/c/d")), "!ENOENT");
 }

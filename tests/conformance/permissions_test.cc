@@ -1,4 +1,5 @@
-// B8 and what of chapters C and G a privileged socket can see.
+// Tests for SET_PERMS (B8) and for the parts of conformance chapters C and G that are observable
+// over a privileged socket.
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {
@@ -15,7 +16,7 @@ class SetPerms : public Conformance {
   Client client_ = connect();
 };
 
-TEST_F(SetPerms, B8_1_NeedsTwoNulsAndIgnoresWhatComesAfterTheLast) {
+TEST_F(SetPerms, B8_1_RequiresTwoNulsAndIgnoresTrailingBytes) {
   EXPECT_EQ(client_.ask(kSetPerms, ""), "!EINVAL");
   EXPECT_EQ(client_.ask(kSetPerms, {at("/n")}), "!EINVAL");
   EXPECT_EQ(client_.ask(kSetPerms, at("/n") + "\0n0"s), "!EINVAL");
@@ -23,7 +24,7 @@ TEST_F(SetPerms, B8_1_NeedsTwoNulsAndIgnoresWhatComesAfterTheLast) {
   EXPECT_EQ(got(), "r5");
 }
 
-TEST_F(SetPerms, B8_2_SocketsHaveNoLimitOfEntries) {
+TEST_F(SetPerms, B8_2_SocketsHaveNoEntryLimit) {
   std::string many = "n0";
   for (int i = 1; i < 600; ++i) many += " r" + std::to_string(i);
   EXPECT_EQ(set(many), kOk);
@@ -45,26 +46,26 @@ TEST_F(SetPerms, B8_3_NumbersMayBeHexadecimal) {
   EXPECT_EQ(got(), "n0 r16 w255");
 }
 
-TEST_F(SetPerms, B8_4_J17_UnknownDomainsAreKeptButCannotOwn) {
+TEST_F(SetPerms, B8_4_J17_UnknownDomainsAreStoredButRejectedAsOwner) {
   EXPECT_EQ(set("n0 r40000"), kOk);
   EXPECT_EQ(got(), "n0 r40000");
   EXPECT_EQ(set("n40000"), "!ENOENT");
   EXPECT_EQ(set("n32752"), "!ENOENT");
-  EXPECT_EQ(set("n32751"), kOk) << "the last ordinary domain";
+  EXPECT_EQ(set("n32751"), kOk) << "the highest non-reserved domid";
 }
 
-TEST_F(SetPerms, B8_5_NothingIsCreated) {
+TEST_F(SetPerms, B8_5_DoesNotCreateMissingNode) {
   EXPECT_EQ(client_.set_perms(at("/missing"), "n0"), "!ENOENT");
   EXPECT_EQ(client_.read(at("/missing")), "!ENOENT");
   EXPECT_EQ(client_.set_perms("/bad//path", "n0"), "!EINVAL");
 }
 
-TEST_F(SetPerms, B8_ArgumentsAreLookedAtBeforeThePathAndTheNode) {
+TEST_F(SetPerms, B8_EntriesAreValidatedBeforePath) {
   EXPECT_EQ(client_.set_perms("/bad//path", "n40000"), "!ENOENT");
   EXPECT_EQ(client_.set_perms("/bad//path", "q1"), "!EINVAL");
 }
 
-TEST_F(SetPerms, B8_6_C17_OwnerMayBeGivenToAGuestAndBack) {
+TEST_F(SetPerms, B8_6_C17_OwnershipCanMoveToGuestAndBack) {
   EXPECT_EQ(set("w5 r6"), kOk);
   EXPECT_EQ(client_.write(at("/n"), "v"), kOk);
   EXPECT_EQ(set("n0"), kOk);
@@ -76,42 +77,42 @@ TEST_F(SetPerms, B8_DuplicatesAreKept) {
   EXPECT_EQ(got(), "n0 r5 w5 n5");
 }
 
-TEST_F(SetPerms, B8_J26_DomidAnyOverASocketDoesNotKillTheDaemon) {
+TEST_F(SetPerms, B8_J26_DomidAnyOverSocketDoesNotCrashDaemon) {
   EXPECT_EQ(set("n0 r32757"), kOk);
   EXPECT_EQ(got(), "n0 r32757");
   EXPECT_EQ(client_.write(at("/n/below"), "v"), kOk);
   EXPECT_EQ(client_.perms(at("/n/below")), "n0 r32757");
 }
 
-TEST_F(SetPerms, B8_DomidAnyNeverOwns) {
+TEST_F(SetPerms, B8_RejectsDomidAnyAsOwner) {
   EXPECT_EQ(set("n32757"), "!EINVAL");
   EXPECT_EQ(set("n32757 r0"), "!EINVAL");
   EXPECT_EQ(got(), "n0");
 }
 
-TEST_F(SetPerms, B8_J13_TheRootIsANodeLikeAnyOther) {
+TEST_F(SetPerms, B8_J13_WorksOnRootNode) {
   EXPECT_EQ(client_.set_perms("/", "n0 r3"), kOk);
   EXPECT_EQ(client_.perms("/"), "n0 r3");
   EXPECT_EQ(client_.set_perms("/", "n0"), kOk);
 }
 
-TEST_F(SetPerms, B8_D19_SpecialNodesTakePermissionsAndOthersDoNotExist) {
+TEST_F(SetPerms, B8_D19_WorksOnlyOnPredefinedSpecialNodes) {
   EXPECT_EQ(client_.set_perms("@introduceDomain", "n0 r5"), kOk);
   EXPECT_EQ(client_.perms("@introduceDomain"), "n0 r5");
   EXPECT_EQ(client_.set_perms("@introduceDomain", "n0"), kOk);
   EXPECT_EQ(client_.set_perms("@foo", "n0"), "!ENOENT");
 }
 
-TEST_F(SetPerms, C10_APrivilegedCreatorBelowAGuestsNodeLeavesItTheOwner) {
+TEST_F(SetPerms, C10_PrivilegedCreateInheritsGuestOwner) {
   ASSERT_EQ(set("n5 r6"), kOk);
   ASSERT_EQ(client_.write(at("/n/a/b"), "v"), kOk);
   EXPECT_EQ(client_.perms(at("/n/a")), "n5 r6");
   EXPECT_EQ(client_.perms(at("/n/a/b")), "n5 r6");
 }
 
-TEST_F(SetPerms, K7_DomainsXenWouldKnowCanOwnBeforeTheyAreIntroduced) {
+TEST_F(SetPerms, K7_DomainCanOwnNodesBeforeIntroduction) {
   for (const char* path : {"/local/domain/7", "/vm/uuid7", "/libxl/7"}) {
-    EXPECT_EQ(client_.rm(path), "!ENOENT") << "no parent either";
+    EXPECT_EQ(client_.rm(path), "!ENOENT") << "the parent is also missing";
     EXPECT_EQ(client_.write(path, ""), kOk);
     EXPECT_EQ(client_.set_perms(path, "n0 r7"), kOk);
   }
@@ -120,7 +121,7 @@ TEST_F(SetPerms, K7_DomainsXenWouldKnowCanOwnBeforeTheyAreIntroduced) {
   EXPECT_EQ(client_.perms("/local/domain/7/control/shutdown"), "n7");
 }
 
-TEST_F(SetPerms, G1_G4_SocketsAndGiftsToGuestsAreNotRefusedForQuota) {
+TEST_F(SetPerms, G1_G4_SocketsCanExceedGuestQuota) {
   for (int i = 0; i < 1100; ++i) {
     const std::string path = at("/n/") + std::to_string(i);
     ASSERT_EQ(client_.write(path, ""), kOk);
@@ -130,7 +131,7 @@ TEST_F(SetPerms, G1_G4_SocketsAndGiftsToGuestsAreNotRefusedForQuota) {
   EXPECT_THAT(client_.control({"quota", "11"}), HasSubstr("    1100 (max "));
 }
 
-TEST_F(SetPerms, G10_J5_NodesAreCountedRightThroughAbortsAndRemovals) {
+TEST_F(SetPerms, G10_J5_NodeCountIsCorrectAfterAbortsAndRemovals) {
   const auto counted = [&](const std::string& number) {
     const std::string text = client_.control({"quota", "12"});
     return text.find(": " + std::string(8 - number.size(), ' ') + number + " (max") !=

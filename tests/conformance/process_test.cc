@@ -1,5 +1,5 @@
-// Chapter I on the whole daemon: its forms, signals, files. The shell's own tests are in
-// tests/daemon/shell.
+// End-to-end tests for options, daemon mode, signals and files (conformance chapter I). The unit
+// tests for this code are in tests/daemon/shell.
 #include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -25,7 +25,7 @@ VxenstoredProcess started(std::vector<std::string> args) {
   return VxenstoredProcess({.args = std::move(args), .parent_dir = "/dev/shm"});
 }
 
-TEST(DaemonProcess, I1_QuotaOptionsShowInControlQuota) {
+TEST(DaemonProcess, I1_QuotaOptionsAppearInControlQuota) {
   auto daemon = started({"-E", "11", "-S", "12", "-W", "13", "-t", "14", "-A", "15", "-M", "1600",
                          "-Q", "transaction-nodes=17", "-q", "memory=18"});
   Client client(daemon.socket_path());
@@ -45,7 +45,8 @@ TEST(DaemonProcess, I1_I10_TraceFileAndTraceControl) {
   auto daemon = started({"-T", file, "--trace-control=-obj"});
   Client client(daemon.socket_path());
   ASSERT_EQ(client.write("/traced", "value"), kOk);
-  ASSERT_EQ(client.read("/traced"), "value");  // what left before it is in the trace
+  // This round trip ensures that the previous reply has been traced.
+  ASSERT_EQ(client.read("/traced"), "value");
   EXPECT_TRUE(contents(file).starts_with("\n***\n")) << contents(file).substr(0, 20);
   EXPECT_THAT(contents(file), HasSubstr("WRITE (/traced value)"));
   EXPECT_THAT(contents(file), HasSubstr(" WRITE (OK )"));
@@ -59,7 +60,7 @@ TEST(DaemonProcess, I2_RemovedOptionsWarnAndAreIgnored) {
   EXPECT_TRUE(eventually([&] { return daemon.output().find("-P") != std::string::npos; }));
 }
 
-TEST(DaemonProcess, I9_HangupReopensTheTrace) {
+TEST(DaemonProcess, I9_SighupReopensTraceFile) {
   const TempDir dir("/dev/shm");
   const std::string file = dir.path() + "/trace";
   auto daemon = started({"-T", file});
@@ -72,19 +73,19 @@ TEST(DaemonProcess, I9_HangupReopensTheTrace) {
   EXPECT_THAT(contents(file + ".1"), testing::Not(HasSubstr("/after rotation")));
 }
 
-TEST(DaemonProcess, I9_TermEndsInOrderAndKeepsTheTree) {
+TEST(DaemonProcess, I9_SigtermExitsCleanlyAndPreservesTree) {
   auto daemon = started({});
   {
     Client client(daemon.socket_path());
     ASSERT_EQ(client.write("/kept", "v"), kOk);
   }
   EXPECT_EQ(daemon.terminate(), 0);
-  EXPECT_NE(access((daemon.dir() + "/pid").c_str(), F_OK), 0) << "the pid file goes with it";
+  EXPECT_NE(access((daemon.dir() + "/pid").c_str(), F_OK), 0) << "the PID file must be removed";
   daemon.restart();
   EXPECT_EQ(Client(daemon.socket_path()).read("/kept"), "v");
 }
 
-TEST(DaemonProcess, Bug_I9_WhatMakesOxenstoredWriteItsStateDownIsNoEnd) {
+TEST(DaemonProcess, Bug_I9_UserSignalsDoNotTerminateDaemon) {
   auto daemon = started({});
   Client client(daemon.socket_path());
   for (const int number : {SIGUSR1, SIGUSR2}) daemon.process().signal(number);
@@ -92,7 +93,7 @@ TEST(DaemonProcess, Bug_I9_WhatMakesOxenstoredWriteItsStateDownIsNoEnd) {
   EXPECT_EQ(client.list("/tool"), "xenstored");
 }
 
-TEST(DaemonProcess, I9_AClosedClientIsNoSignal) {
+TEST(DaemonProcess, I9_ClientDisconnectDoesNotRaiseSigpipe) {
   auto daemon = started({});
   for (int i = 0; i < 20; ++i) {
     Client client(daemon.socket_path());
@@ -103,7 +104,7 @@ TEST(DaemonProcess, I9_AClosedClientIsNoSignal) {
   EXPECT_EQ(Client(daemon.socket_path()).list("/tool"), "xenstored");
 }
 
-TEST(DaemonProcess, I6_I7_ReadyIsSentWhenReadOfTheRootSucceeds) {
+TEST(DaemonProcess, I6_I7_NotifiesReadyOnceRootIsReadable) {
   const TempDir dir("/dev/shm");
   const int receiver = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   sockaddr_un address{};
@@ -127,7 +128,7 @@ TEST(DaemonProcess, I6_I7_ReadyIsSentWhenReadOfTheRootSucceeds) {
   EXPECT_EQ(contents(dir.path() + "/pid"), std::to_string(daemon.pid()) + "\n");
 }
 
-TEST(DaemonProcess, I5_I8_TheDaemonFormIsReadyWhenItsParentExits) {
+TEST(DaemonProcess, I5_I8_DaemonModeIsReadyWhenParentExits) {
   const TempDir dir("/dev/shm");
   ChildProcess parent({.argv = {required_env("VXS_BUILD_DIR") + "/daemon/vxenstored", "--xen",
                                 "off", "--pid-file", dir.path() + "/pid"},
@@ -140,12 +141,12 @@ TEST(DaemonProcess, I5_I8_TheDaemonFormIsReadyWhenItsParentExits) {
   struct stat found {};
   ASSERT_EQ(stat((dir.path() + "/pid").c_str(), &found), 0);
   EXPECT_EQ(found.st_mode & 07777, 0600U);
-  EXPECT_NE(getsid(pid), getsid(0)) << "a session of its own";
+  EXPECT_NE(getsid(pid), getsid(0)) << "the daemon must start a new session";
   ASSERT_EQ(kill(pid, SIGTERM), 0);
   EXPECT_TRUE(eventually([&] { return kill(pid, 0) != 0; }));
 }
 
-TEST(DaemonProcess, I12_A1_XenstoredPathMovesTheSocket) {
+TEST(DaemonProcess, I12_A1_XenstoredPathOverridesSocketPath) {
   const TempDir dir("/dev/shm");
   const std::string socket_path = dir.path() + "/elsewhere";
   ChildProcess daemon(
@@ -157,11 +158,11 @@ TEST(DaemonProcess, I12_A1_XenstoredPathMovesTheSocket) {
   EXPECT_NE(access((dir.path() + "/socket").c_str(), F_OK), 0);
 }
 
-TEST(DaemonProcess, I12_FilesAreForTheOwnerOnly) {
+TEST(DaemonProcess, I12_StateDirectoriesAreOwnerOnly) {
   auto daemon = started({});
   Client client(daemon.socket_path());
   ASSERT_EQ(client.write("/a", "v"), kOk);
-  // History is made by a thread of its own.
+  // The history directory is created asynchronously.
   EXPECT_TRUE(eventually([&] { return access(daemon.history_dir().c_str(), F_OK) == 0; }));
   for (const auto& path : {daemon.history_dir(), daemon.journal_dir()}) {
     struct stat found {};

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Every call of pyxs against the daemon whose socket is the first argument.
+"""Exercises every pyxs call against the socket given as the first argument.
 
-Prints "all passed" and exits 0, or ends with a traceback. Without Xen there
-are no guests: requests about them must say so.
+Prints "all passed" and exits with 0, or fails with a traceback. The daemon
+runs without Xen, so every operation on a guest must fail.
 """
 
 import errno
@@ -18,8 +18,8 @@ from pyxs.client import Router
 SOCKET = sys.argv[1]
 
 
-def refused(code, call, *arguments):
-    """Asserts that the call fails with this errno."""
+def assert_fails(code, call, *arguments):
+    """Asserts that the call fails with errno `code`."""
     try:
         call(*arguments)
     except PyXSError as error:
@@ -28,7 +28,7 @@ def refused(code, call, *arguments):
         raise AssertionError("%r succeeded" % (call,))
 
 
-def nodes(client):
+def test_nodes(client):
     client.mkdir(b"/pyxs")
     client.mkdir(b"/pyxs")
     client.write(b"/pyxs/a", b"value")
@@ -36,7 +36,7 @@ def nodes(client):
     assert client.read(b"/pyxs/a") == b"value"
     assert client[b"/pyxs/b/c"] == b"deep"
     assert client.read(b"/pyxs/missing", b"default") == b"default"
-    refused(errno.ENOENT, client.read, b"/pyxs/missing")
+    assert_fails(errno.ENOENT, client.read, b"/pyxs/missing")
     assert client.list(b"/pyxs") == [b"a", b"b"]
     assert client.exists(b"/pyxs/a") and not client.exists(b"/pyxs/missing")
     assert list(client.walk(b"/pyxs")) == [
@@ -49,19 +49,19 @@ def nodes(client):
     client.delete(b"/pyxs/a")
     del client[b"/pyxs/b"]
     assert client.list(b"/pyxs") == []
-    refused(errno.ENOENT, client.delete, b"/pyxs/no/such")
+    assert_fails(errno.ENOENT, client.delete, b"/pyxs/no/such")
 
 
-def permissions(client):
+def test_permissions(client):
     client.write(b"/pyxs/p", b"")
     client.set_perms(b"/pyxs/p", [b"w5", b"r6"])
     assert client.get_perms(b"/pyxs/p") == [b"w5", b"r6"]
-    refused(errno.ENOENT, client.get_perms, b"/pyxs/missing")
+    assert_fails(errno.ENOENT, client.get_perms, b"/pyxs/missing")
 
 
-def transactions(client):
+def test_transactions(client):
     assert client.transaction() > 0
-    refused(errno.EALREADY, client.transaction)
+    assert_fails(errno.EALREADY, client.transaction)
     client.write(b"/pyxs/t", b"1")
     with Client(SOCKET) as other:
         assert not other.exists(b"/pyxs/t")
@@ -72,7 +72,7 @@ def transactions(client):
         client.write(b"/pyxs/t", b"2")
         client.rollback()
         assert client.read(b"/pyxs/t") == b"1"
-        refused(errno.ENOENT, client.rollback)
+        assert_fails(errno.ENOENT, client.rollback)
 
         client.transaction()
         assert client.read(b"/pyxs/t") == b"1"
@@ -82,7 +82,7 @@ def transactions(client):
         assert not client.exists(b"/pyxs/u")
 
 
-def watches(client):
+def test_watches(client):
     with client.monitor() as monitor:
         monitor.watch(b"/pyxs/w", b"token")
         events = monitor.wait()
@@ -94,27 +94,27 @@ def watches(client):
         monitor.watch(b"@introduceDomain", b"special")
         monitor.unwatch(b"@releaseDomain", b"special")
         monitor.unwatch(b"/pyxs/w", b"token")
-        refused(errno.ENOENT, monitor.unwatch, b"/pyxs/w", b"token")
+        assert_fails(errno.ENOENT, monitor.unwatch, b"/pyxs/w", b"token")
     with pyxs.monitor(unix_socket_path=SOCKET) as monitor:
         monitor.watch(b"/pyxs/w", b"again")
         assert next(monitor.wait()) == (b"/pyxs/w", b"again")
 
 
-def domains(client):
+def test_domains(client):
     assert client.get_domain_path(7) == b"/local/domain/7"
     assert client.is_domain_introduced(0) is True
     assert client.is_domain_introduced(7) is False
-    refused(errno.EINVAL, client.introduce_domain, 7, 1, 1)
-    # pyxs asks for root itself before it sends these.
+    assert_fails(errno.EINVAL, client.introduce_domain, 7, 1, 1)
+    # Bypass the privilege check that pyxs performs before sending these requests.
     client.SU = True
-    refused(errno.ENOENT, client.release_domain, 7)
-    refused(errno.ENOENT, client.resume_domain, 7)
-    refused(errno.ENOENT, client.set_target, 7, 8)
-    refused(errno.EINVAL, client.release_domain, 0)
+    assert_fails(errno.ENOENT, client.release_domain, 7)
+    assert_fails(errno.ENOENT, client.resume_domain, 7)
+    assert_fails(errno.ENOENT, client.set_target, 7, 8)
+    assert_fails(errno.EINVAL, client.release_domain, 0)
 
 
-def compatibility():
-    """The interface of xen.lowlevel.xs."""
+def test_compatibility():
+    """Checks the xen.lowlevel.xs compatibility interface."""
     os.environ["XENSTORED_PATH"] = SOCKET
     xs = CompatXs()
     xs.mkdir(0, b"/pyxs/compat")
@@ -136,7 +136,7 @@ def compatibility():
     xs.close()
 
 
-def connections():
+def test_connections():
     client = Client(router=Router(UnixSocketConnection(SOCKET)))
     client.connect()
     assert client.list(b"/tool") == [b"xenstored"]
@@ -145,13 +145,13 @@ def connections():
 
 def main():
     with Client(SOCKET) as client:
-        nodes(client)
-        permissions(client)
-        transactions(client)
-        watches(client)
-        domains(client)
-    connections()
-    compatibility()
+        test_nodes(client)
+        test_permissions(client)
+        test_transactions(client)
+        test_watches(client)
+        test_domains(client)
+    test_connections()
+    test_compatibility()
     with Client(SOCKET) as client:
         client.delete(b"/pyxs")
     print("all passed")

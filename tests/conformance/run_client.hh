@@ -1,4 +1,4 @@
-// A client program run to its end against the daemon of a test.
+// Runs an external client program against a test daemon.
 #pragma once
 
 #include <string>
@@ -7,11 +7,12 @@
 namespace vxs::conformance {
 
 struct ClientResult {
-  int exit_code = -1;  ///< -1: killed by a signal, or still running after kPatience
-  std::string output;  ///< stdout and stderr
+  int exit_code = -1;  ///< -1 if the program was killed by a signal or timed out.
+  std::string output;  ///< Combined stdout and stderr.
 };
 
-/// Runs argv with XENSTORED_RUNDIR=`rundir`. `environment` adds "NAME=value" entries.
+/// Runs `argv` with XENSTORED_RUNDIR set to `rundir` and waits up to support::kPatience for it to
+/// exit. `environment` contains additional "NAME=value" entries.
 ClientResult run_client(const std::string& rundir, const std::vector<std::string>& argv,
                         const std::vector<std::string>& environment = {});
 

@@ -1,4 +1,4 @@
-// Chapters B1..B7: reading and changing nodes.
+// Tests for the requests that read and modify nodes (B1 to B7).
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {
@@ -8,7 +8,7 @@ using namespace std::string_literals;
 
 class Store : public Conformance {};
 
-/// The children by DIRECTORY_PART as a client reads them, each reply checked.
+/// Lists the children of `path` with DIRECTORY_PART, as a client would, and validates each reply.
 std::vector<std::string> list_in_parts(Client& client, const std::string& path) {
   std::string names;
   for (;;) {
@@ -19,7 +19,7 @@ std::vector<std::string> list_in_parts(Client& client, const std::string& path) 
     std::string part = reply.substr(start + 1);
     const bool last = part == "\0"s || part.ends_with("\0\0"s);
     if (last) part.pop_back();
-    if (part.empty() && !last) return {"neither names nor an end"};
+    if (part.empty() && !last) return {"reply has no names and no end marker"};
     names += part;
     if (last) break;
   }
@@ -55,13 +55,13 @@ TEST_F(Store, Read_B1_C3_SpecialPathsAreInvalid) {
   EXPECT_EQ(client.ask(kDirectoryPart, {"@releaseDomain", "0"}), "!EINVAL");
 }
 
-TEST_F(Store, Write_B2_NeedsOneNulAndTakesAnyValue) {
+TEST_F(Store, Write_B2_RequiresOneNulAndAcceptsAnyValue) {
   Client client = connect();
   EXPECT_EQ(client.ask(kWrite, at()), "!EINVAL");
   EXPECT_EQ(client.ask(kWrite, ""), "!EINVAL");
   EXPECT_EQ(client.write(at(), ""), kOk);
   EXPECT_EQ(client.read(at()), "");
-  EXPECT_EQ(client.ask(kWrite, {at(), "arg", "arg2"}), kOk) << "L17: reserved tails are value";
+  EXPECT_EQ(client.ask(kWrite, {at(), "arg", "arg2"}), kOk) << "L17: extra args are data";
   EXPECT_EQ(client.read(at()), "arg\0arg2\0"s);
 }
 
@@ -73,21 +73,21 @@ TEST_F(Store, Write_B2_MissingAncestorsAreCreatedEmpty) {
   EXPECT_EQ(client.list(at("/a")), "b");
 }
 
-TEST_F(Store, Write_B2_ImplicitAncestorsFireNothing) {
+TEST_F(Store, Write_B2_ImplicitAncestorsFireNoEvents) {
   Client client = connect();
   ASSERT_EQ(client.watch("/", "t"), kOk);
   ASSERT_EQ(client.write(at("/a/b"), "v"), kOk);
   EXPECT_THAT(client.heard(), ElementsAre(at("/a/b")));
 }
 
-TEST_F(Store, Write_B2_TheRootMayBeWritten) {
+TEST_F(Store, Write_B2_RootIsWritable) {
   Client client = connect();
   ASSERT_EQ(client.write("/", "root"), kOk);
   EXPECT_EQ(client.read("/"), "root");
   ASSERT_EQ(client.write("/", ""), kOk);
 }
 
-TEST_F(Store, Write_B2_TheSameValueStillChangesTheGenerationAndFires) {
+TEST_F(Store, Write_B2_SameValueChangesGenerationAndFiresEvent) {
   Client client = connect();
   ASSERT_EQ(client.write(at(), "v"), kOk);
   ASSERT_EQ(client.watch(at(), "t"), kOk);
@@ -97,7 +97,7 @@ TEST_F(Store, Write_B2_TheSameValueStillChangesTheGenerationAndFires) {
   EXPECT_THAT(client.heard(), ElementsAre(at()));
 }
 
-TEST_F(Store, Mkdir_B3_ExistingNodeIsOkAndUntouchedAndSilent) {
+TEST_F(Store, Mkdir_B3_ExistingNodeIsNoOp) {
   Client client = connect();
   ASSERT_EQ(client.mkdir(at("/a/b")), kOk);
   ASSERT_EQ(client.write(at("/a/b"), "v"), kOk);
@@ -110,7 +110,7 @@ TEST_F(Store, Mkdir_B3_ExistingNodeIsOkAndUntouchedAndSilent) {
   EXPECT_THAT(client.heard(), IsEmpty());
 }
 
-TEST_F(Store, Rm_B4_TakesTheWholeSubtreeWhoeverOwnsIt) {
+TEST_F(Store, Rm_B4_RemovesSubtreeRegardlessOfOwner) {
   Client client = connect();
   ASSERT_EQ(client.write(at("/a/b/c"), "v"), kOk);
   ASSERT_EQ(client.set_perms(at("/a/b"), "n7"), kOk);
@@ -120,7 +120,7 @@ TEST_F(Store, Rm_B4_TakesTheWholeSubtreeWhoeverOwnsIt) {
   EXPECT_EQ(client.list(at()), "");
 }
 
-TEST_F(Store, Rm_B4_RootIsEinvalAndNothingGoes) {
+TEST_F(Store, Rm_B4_RootIsEinvalAndRemovesNothing) {
   Client client = connect();
   EXPECT_EQ(client.rm("/"), "!EINVAL");
   EXPECT_EQ(client.list("/tool"), "xenstored");
@@ -136,7 +136,7 @@ TEST_F(Store, Rm_B4_L6_MissingNodeIsOkIfItsParentExists) {
   EXPECT_THAT(client.heard(), IsEmpty());
 }
 
-TEST_F(Store, Rm_B4_AChildGoesThoughItsParentIsOverTheNodeSize) {
+TEST_F(Store, Rm_B4_SucceedsWhenParentExceedsNodeSizeQuota) {
   Client client = connect();
   ASSERT_EQ(client.mkdir(at("/child")), kOk);
   ASSERT_EQ(client.write(at(), std::string(4000, 'v')), kOk);
@@ -144,7 +144,7 @@ TEST_F(Store, Rm_B4_AChildGoesThoughItsParentIsOverTheNodeSize) {
   EXPECT_EQ(client.rm(at("/child")), kOk);
 }
 
-TEST_F(Store, Directory_B5_CreationOrderWithoutGaps) {
+TEST_F(Store, Directory_B5_ListsChildrenInCreationOrder) {
   Client client = connect();
   for (const char* name : {"/z", "/a", "/m", "/b"}) ASSERT_EQ(client.mkdir(at() + name), kOk);
   EXPECT_EQ(client.list(at()), "z a m b");
@@ -158,7 +158,7 @@ TEST_F(Store, Directory_B5_SpecialNodesAreNotListed) {
   EXPECT_THAT(connect().list("/"), testing::Not(HasSubstr("@")));
 }
 
-TEST_F(Store, DirectoryPart_B6_K2_ExactlyTwoStrings) {
+TEST_F(Store, DirectoryPart_B6_K2_RequiresExactlyTwoStrings) {
   Client client = connect();
   for (const auto& payload : {""s, "/\0"s, "/\0000"s, "/\0000\0001\0"s}) {
     EXPECT_EQ(client.ask(kDirectoryPart, payload), "!EINVAL");
@@ -174,13 +174,13 @@ TEST_F(Store, DirectoryPart_B6_OneExtraNulEndsTheList) {
   const std::string gen = generation(client, at()) + '\0';
   EXPECT_EQ(client.ask(kDirectoryPart, {at(), "0"}), gen + "a\0bc\0\0"s);
   EXPECT_EQ(client.ask(kDirectoryPart, {at(), "2"}), gen + "bc\0\0"s);
-  EXPECT_EQ(client.ask(kDirectoryPart, {at(), "3"}), gen + "c\0\0"s) << "any byte will do";
+  EXPECT_EQ(client.ask(kDirectoryPart, {at(), "3"}), gen + "c\0\0"s) << "offset inside a name";
   EXPECT_EQ(client.ask(kDirectoryPart, {at(), "5"}), gen + "\0"s);
   EXPECT_EQ(client.ask(kDirectoryPart, {at(), "999999"}), gen + "\0"s);
   EXPECT_EQ(client.ask(kDirectoryPart, {at("/a"), "0"}), generation(client, at("/a")) + "\0\0"s);
 }
 
-TEST_F(Store, DirectoryPart_B6_LongListsComeInWholeNames) {
+TEST_F(Store, DirectoryPart_B6_SplitsLongListsAtNameBoundaries) {
   Client client = connect();
   std::vector<std::string> names;
   for (int i = 0; i < 700; ++i) {
@@ -192,7 +192,7 @@ TEST_F(Store, DirectoryPart_B6_LongListsComeInWholeNames) {
   EXPECT_EQ(list_in_parts(client, at()), names);
 }
 
-TEST_F(Store, DirectoryPart_B6_GenerationChangesWithEveryChangeOfTheNode) {
+TEST_F(Store, DirectoryPart_B6_GenerationChangesOnEveryModification) {
   Client client = connect();
   ASSERT_EQ(client.write(at("/n"), "v"), kOk);
   std::string last = generation(client, at("/n"));
@@ -223,7 +223,7 @@ TEST_F(Store, GetPerms_B7_LettersAndDomids) {
   EXPECT_EQ(client.perms(at("/missing")), "!ENOENT");
 }
 
-TEST_F(Store, GetPerms_B7_D19_WorksForTheSpecialNodesOnly) {
+TEST_F(Store, GetPerms_B7_D19_WorksOnlyOnPredefinedSpecialNodes) {
   Client client = connect();
   EXPECT_EQ(client.perms("@introduceDomain"), "n0");
   EXPECT_EQ(client.perms("@releaseDomain"), "n0 r32757");

@@ -1,5 +1,5 @@
-// The daemon form's log goes to syslog (I8): what arrives at /dev/log, which is ours here. Needs
-// root, for mounts that nobody else sees.
+// Tests that the log is sent to syslog in daemon mode (I8). The tests listen on /dev/log in a
+// private mount namespace, which requires root.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/mount.h>
@@ -34,13 +34,14 @@ using namespace std::chrono_literals;
 using support::ChildProcess;
 using support::TempDir;
 
-/// Facility daemon (3) and a severity, as syslog(3) writes them in front of a line.
+/// Syslog priority values: facility LOG_DAEMON (3) combined with a severity.
 constexpr int kCritical = 3 * 8 + 2;
 constexpr int kError = 3 * 8 + 3;
 constexpr int kWarning = 3 * 8 + 4;
 constexpr int kInfo = 3 * 8 + 6;
 
-/// A /dev that only this process and its children see: what a daemon needs, and no `log`.
+/// Mounts a private /dev for this process and its children. It contains the devices that the daemon
+/// needs, but not /dev/log.
 class OwnDevices {
  public:
   OwnDevices() {
@@ -75,7 +76,7 @@ struct Line {
   std::string text{};
 };
 
-/// Whoever listens at /dev/log.
+/// A fake syslog daemon that listens on /dev/log.
 class Syslog {
  public:
   Syslog() : fd_(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)) {
@@ -92,7 +93,7 @@ class Syslog {
   Syslog(const Syslog&) = delete;
   Syslog& operator=(const Syslog&) = delete;
 
-  /// The next line that has `text`; those before it are only looked at. Nothing if none comes.
+  /// Skips to the next line that contains `text` and returns it. Returns nullopt on timeout.
   std::optional<Line> next(const std::string& text) {
     while (true) {
       char bytes[8192];
@@ -108,7 +109,7 @@ class Syslog {
     }
   }
 
-  /// All that was said by now.
+  /// Returns all pending messages without blocking.
   std::string rest() {
     std::string all;
     char bytes[8192];
@@ -120,7 +121,7 @@ class Syslog {
   }
 
  private:
-  /// "<30>Nov 22 07:16:05 xenstored[123]: text"
+  /// Parses a message such as "<30>Nov 22 07:16:05 xenstored[123]: text".
   static Line parse(const std::string& datagram) {
     static const std::regex form(
         "<(\\d+)>\\w{3} [ \\d]\\d \\d\\d:\\d\\d:\\d\\d (\\w+)\\[(\\d+)\\]: (.*)\n?");
@@ -140,7 +141,8 @@ class DaemonLog : public testing::TestWithParam<const char*> {
   void TearDown() override {
     if (pid_ <= 0) return;
     (void)::kill(pid_, SIGTERM);
-    EXPECT_TRUE(support::eventually([&] { return ::kill(pid_, 0) != 0; })) << "it does not end";
+    EXPECT_TRUE(support::eventually([&] { return ::kill(pid_, 0) != 0; }))
+        << "the daemon did not exit";
   }
 
   void start() {
@@ -158,10 +160,11 @@ class DaemonLog : public testing::TestWithParam<const char*> {
   TempDir dir_;
   OwnDevices devices_;
   Syslog syslog_;
-  pid_t pid_ = 0;  ///< of the pid file: the supervisor's where connections are kept
+  /// From the PID file. This is the supervisor's PID if connections are preserved.
+  pid_t pid_ = 0;
 };
 
-TEST_P(DaemonLog, I8_LinesReachSyslogAsXenstoredOfFacilityDaemon) {
+TEST_P(DaemonLog, I8_UsesXenstoredIdentAndDaemonFacility) {
   ASSERT_NO_FATAL_FAILURE(start());
   const auto warning = syslog_.next("option -V,--verbose");
   ASSERT_TRUE(warning);
@@ -170,28 +173,30 @@ TEST_P(DaemonLog, I8_LinesReachSyslogAsXenstoredOfFacilityDaemon) {
   ASSERT_TRUE(serving);
   EXPECT_EQ(serving->priority, kInfo);
   const bool kept = std::string_view(GetParam()) == "on";
-  EXPECT_EQ(serving->pid == pid_, !kept) << "the process that says it";
+  EXPECT_EQ(serving->pid == pid_, !kept) << "the PID must be that of the logging process";
   if (kept) {
     ASSERT_GT(serving->pid, 1);
     ASSERT_EQ(::kill(serving->pid, SIGKILL), 0);
-    const auto died = syslog_.next("supervisor: the daemon");
+    const auto died = syslog_.next("exited unexpectedly");
     ASSERT_TRUE(died);
     EXPECT_EQ(died->priority, kError);
     EXPECT_EQ(died->pid, pid_);
-    ASSERT_TRUE(syslog_.next(" ready: ")) << "and the next daemon's";
+    ASSERT_TRUE(syslog_.next(" ready: ")) << "the restarted daemon must log too";
   }
   ASSERT_EQ(::kill(pid_, SIGTERM), 0);
   EXPECT_TRUE(syslog_.next("stopping: "));
 }
 
-// It has no terminal, and the supervisor knows the status only.
-TEST_P(DaemonLog, Bug_I8_SaysWhyADaemonIsNotStartedAgain) {
-  if (std::string_view(GetParam()) != "on") GTEST_SKIP() << "nobody starts it again";
+// The daemon has no terminal and the supervisor sees only its exit status, so the daemon must log
+// the cause itself.
+TEST_P(DaemonLog, Bug_I8_LogsCauseOfFailedRestart) {
+  if (std::string_view(GetParam()) != "on") GTEST_SKIP() << "restarting requires a supervisor";
   ASSERT_NO_FATAL_FAILURE(start());
   const auto serving = syslog_.next(" ready: ");
   ASSERT_TRUE(serving);
   const std::string journal = dir_.path() + "/journal";
-  // A daemon that runs would make the directory anew, or complain of it in the next one's place.
+  // Stop the running daemon first. Otherwise it would recreate the directory, or log the error that
+  // the test expects from its successor.
   ASSERT_EQ(::kill(serving->pid, SIGSTOP), 0);
   std::filesystem::rename(journal, journal + "-aside");
   std::ofstream(journal) << "in the way";
@@ -204,7 +209,7 @@ TEST_P(DaemonLog, Bug_I8_SaysWhyADaemonIsNotStartedAgain) {
   EXPECT_TRUE(syslog_.next(" ready: "));
 }
 
-TEST_P(DaemonLog, Bug_I8_SaysNothingOfServingWhereASecondStartDoesNot) {
+TEST_P(DaemonLog, Bug_I8_SecondInstanceDoesNotLogReady) {
   ASSERT_NO_FATAL_FAILURE(start());
   ASSERT_TRUE(syslog_.next(" ready: "));
   ASSERT_NO_FATAL_FAILURE(start());

@@ -1,4 +1,4 @@
-// The lines of the trace file, kind by kind, of the whole daemon. Their form alone is tested in
+// End-to-end tests for each kind of line in the trace file. The line format is unit-tested in
 // tests/daemon/shell/trace_test.cc.
 #include <csignal>
 #include <regex>
@@ -18,7 +18,7 @@ constexpr std::uint32_t kGuest = 5;
 
 class TraceLines : public testing::Test {
  protected:
-  /// A daemon of a host with Xen that traces `kinds` and nothing else.
+  /// Starts a daemon on a fake Xen host with only the trace switches in `kinds` enabled.
   void start(std::initializer_list<std::string_view> kinds, std::vector<std::string> args = {}) {
     args.insert(args.end(), {"-T", file_, "--trace-control=-obj", "--trace-control=-io"});
     for (const auto kind : kinds) args.push_back("--trace-control=+" + std::string(kind));
@@ -26,7 +26,7 @@ class TraceLines : public testing::Test {
         .args = std::move(args), .parent_dir = "/dev/shm", .machine = machine_.dir()});
     dom0_.emplace(daemon_->socket_path());
   }
-  /// An introduced domain that owns its home.
+  /// Creates and introduces a guest that owns its domain path.
   FakeGuest introduce() {
     machine_.create_domain(kGuest);
     const std::string home = "/local/domain/" + std::to_string(kGuest);
@@ -42,7 +42,7 @@ class TraceLines : public testing::Test {
   }
 
   [[nodiscard]] std::string text() const { return support::contents(file_); }
-  /// What the last group stands for in each line that is `pattern`, in order.
+  /// Returns the last capture group of each trace line that matches `pattern`, in order.
   [[nodiscard]] std::vector<std::string> found(const std::string& pattern) const {
     const std::string all = text();
     const std::regex line("(^|\n)" + pattern + "(?=\n)");
@@ -52,7 +52,8 @@ class TraceLines : public testing::Test {
     }
     return last;
   }
-  /// A line may come a moment after the answer that it is about.
+  /// Waits until at least `lines` lines match `pattern`. A line may be written shortly after the
+  /// corresponding reply is sent.
   [[nodiscard]] bool has(const std::string& pattern, std::size_t lines = 1) const {
     return eventually([&] { return found(pattern).size() >= lines; });
   }
@@ -68,7 +69,7 @@ class TraceLines : public testing::Test {
   std::optional<Client> dom0_;
 };
 
-TEST_F(TraceLines, I10_EachWatchThatWasMadeIsDestroyedOnce) {
+TEST_F(TraceLines, I10_EachCreatedWatchIsDestroyedOnce) {
   start({"obj"});
   {
     Client client(daemon().socket_path());
@@ -90,7 +91,7 @@ TEST_F(TraceLines, I10_EachWatchThatWasMadeIsDestroyedOnce) {
   EXPECT_EQ(made, gone);
 }
 
-TEST_F(TraceLines, I10_ObjectsThatOutliveTheDaemonAreMadeAnew) {
+TEST_F(TraceLines, I10_RestoredObjectsAreTracedAsCreated) {
   start({"obj"});
   FakeGuest guest = introduce();
   ASSERT_EQ(ask(guest, kWatch, {"key", "t"}), kOk);
@@ -102,7 +103,7 @@ TEST_F(TraceLines, I10_ObjectsThatOutliveTheDaemonAreMadeAnew) {
             std::vector<std::string>{found("obj: CREATE watch (.*)").back()});
 }
 
-TEST_F(TraceLines, I10_AccLinesSayWhatADomainUses) {
+TEST_F(TraceLines, I10_AccLinesReportDomainUsage) {
   start({"acc"});
   FakeGuest guest = introduce();
   EXPECT_TRUE(has("acc: domain 5 nodes 1 \\(\\+1\\)"));
@@ -120,7 +121,7 @@ TEST_F(TraceLines, I10_AccLinesSayWhatADomainUses) {
   EXPECT_TRUE(has("acc: domain 5 outstanding 0 \\(-1\\)"));
 }
 
-TEST_F(TraceLines, I10_E13_WrlLinesSayWhoPaysAndWhoWaitsForWhom) {
+TEST_F(TraceLines, I10_E13_WrlLinesReportChargesAndDelays) {
   start({"wrl"});
   FakeGuest guest = introduce();
   const std::string path = "/local/domain/5/hot";
@@ -133,7 +134,8 @@ TEST_F(TraceLines, I10_E13_WrlLinesSayWhoPaysAndWhoWaitsForWhom) {
   }
   EXPECT_EQ(found("wrl: domain 5 charged for commit ([0-9]+), .*; credits left: [0-9]+").size(),
             3U);
-  // From its start dom0's next transaction is guarded for 50 ms, in which we may be too slow.
+  // dom0's next transaction is protected for only 50 ms after it starts. Retry, because a slow test
+  // run can miss this window.
   const std::string waits = "wrl: domain 5 delayed by up to [0-9]+ ms: WRITE .*";
   for (int i = 0; i < 100 && found(waits).empty(); ++i) {
     const auto tx = dom0().start();
@@ -143,11 +145,11 @@ TEST_F(TraceLines, I10_E13_WrlLinesSayWhoPaysAndWhoWaitsForWhom) {
   EXPECT_FALSE(found(waits).empty());
 }
 
-TEST_F(TraceLines, I10_G5_WrlLinesSayWhyAGuestIsNotRead) {
+TEST_F(TraceLines, I10_G5_WrlLinesReportThrottlingReason) {
   start({"wrl"}, {"-Q", "outstanding=1"});
   FakeGuest guest = introduce();
   ASSERT_EQ(dom0().write("/local/domain/5/large", std::string(900, 'x')), kOk);
-  // The ring has room for one of both answers.
+  // Only one of the two replies fits into the ring.
   for (std::uint32_t id = 1; id <= 2; ++id) guest.send({kRead, id, 0, zstrings({"large"})});
   EXPECT_TRUE(has("wrl: domain 5 throttled: outstanding"));
   EXPECT_TRUE(found("wrl: domain 5 resumed").empty());
@@ -155,13 +157,13 @@ TEST_F(TraceLines, I10_G5_WrlLinesSayWhyAGuestIsNotRead) {
   EXPECT_TRUE(has("wrl: domain 5 resumed"));
 }
 
-TEST_F(TraceLines, I10_TdbLinesSayWhatEachCommitChanges) {
+TEST_F(TraceLines, I10_TdbLinesReportCommittedChanges) {
   start({"tdb"});
   ASSERT_EQ(dom0().write("/a/b", "12345"), kOk);
   ASSERT_EQ(dom0().set_perms("/a/b", "n0 r5"), kOk);
   const auto tx = dom0().start();
   ASSERT_EQ(dom0().write("/a/b", "1", tx), kOk);
-  EXPECT_TRUE(found("tdb: [0-9]+ (write .*)").empty()) << "nothing is committed";
+  EXPECT_TRUE(found("tdb: [0-9]+ (write .*)").empty()) << "nothing has been committed yet";
   ASSERT_EQ(dom0().commit(tx), kOk);
   ASSERT_EQ(dom0().rm("/a"), kOk);
   EXPECT_THAT(found("tdb: [0-9]+ (.* /a.*)"),
@@ -171,7 +173,7 @@ TEST_F(TraceLines, I10_TdbLinesSayWhatEachCommitChanges) {
   EXPECT_EQ(std::set<std::string>(seqs.begin(), seqs.end()).size(), 4U) << "four commits";
 }
 
-TEST_F(TraceLines, I10_OutLinesSayWhetherAMessageLeftWhole) {
+TEST_F(TraceLines, I10_OutLinesReportPartialSends) {
   start({"io"});
   FakeGuest guest = introduce();
   ASSERT_EQ(dom0().write("/local/domain/5/small", "s"), kOk);
@@ -180,14 +182,14 @@ TEST_F(TraceLines, I10_OutLinesSayWhetherAMessageLeftWhole) {
   EXPECT_TRUE(has("io: OUT 0x.* \\(d5\\) .* READ \\(s\\)"));
   guest.send({kRead, 77, 0, zstrings({"large"})});
   EXPECT_TRUE(has("io: OUT\\(START\\) 0x.* \\(d5\\) .* READ \\(x{2000}\\)"));
-  EXPECT_TRUE(found("io: OUT\\(END\\) .*").empty()) << "the guest has read nothing";
+  EXPECT_TRUE(found("io: OUT\\(END\\) .*").empty()) << "the guest has not read the reply yet";
   EXPECT_EQ(guest.reply().payload.size(), 2000U);
   EXPECT_TRUE(has("io: OUT\\(END\\) 0x.* \\(d5\\) .* READ \\(x{2000}\\)"));
   EXPECT_EQ(found("io: OUT\\(START\\) .*").size(), 1U);
   EXPECT_TRUE(found("io: OUT\\(ERR\\) .*").empty());
 }
 
-TEST_F(TraceLines, LinesThatTheDiskDoesNotTakeAreCounted) {
+TEST_F(TraceLines, CountsLinesLostToWriteErrors) {
   start({"io"});
   EXPECT_THAT(dom0().control({"vxs-status"}), HasSubstr("/trace\ntrace-lines-lost: 0\n"));
   ASSERT_EQ(dom0().control({"logfile", "/dev/full"}), "OK");
@@ -197,7 +199,7 @@ TEST_F(TraceLines, LinesThatTheDiskDoesNotTakeAreCounted) {
   EXPECT_THAT(dom0().control({"vxs-status"}), HasSubstr("trace: off\n"));
 }
 
-TEST_F(TraceLines, I10_A12_AReplyToWhoIsGoneIsAnError) {
+TEST_F(TraceLines, I10_A12_ReplyToDisconnectedClientIsTracedAsError) {
   start({"io"});
   daemon().process().signal(SIGSTOP);
   {

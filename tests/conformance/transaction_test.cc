@@ -1,4 +1,4 @@
-// B12, B13 and chapter E: transactions as clients see them.
+// Tests for client-visible transaction behaviour (B12, B13 and conformance chapter E).
 #include "tests/conformance/fixture.hh"
 
 namespace vxs::conformance {
@@ -19,14 +19,14 @@ TEST_F(Transaction, B12_IdsCountFromOneForEachConnection) {
   EXPECT_EQ(other_.ask(kTransactionStart, "\0"s), "1\0"s);
 }
 
-TEST_F(Transaction, B12_StartInsideATransactionIsEbusyAndInAnUnknownOneEnoent) {
+TEST_F(Transaction, B12_NestedStartIsEbusyAndUnknownIdIsEnoent) {
   const std::uint32_t tx = client_.start();
   EXPECT_EQ(client_.ask(kTransactionStart, "\0"s, tx), "!EBUSY");
   EXPECT_EQ(client_.ask(kTransactionStart, "\0"s, tx + 1), "!ENOENT");
   EXPECT_EQ(client_.commit(tx), kOk);
 }
 
-TEST_F(Transaction, B12_E10_SocketsHaveNoLimitOfTransactions) {
+TEST_F(Transaction, B12_E10_SocketsHaveNoTransactionLimit) {
   for (int i = 0; i < 100; ++i) ASSERT_NE(client_.start(), 0U);
 }
 
@@ -40,13 +40,13 @@ TEST_F(Transaction, B13_BadArgumentIsEinvalAndTheTransactionSurvives) {
   EXPECT_EQ(client_.read(at()), "v");
 }
 
-TEST_F(Transaction, B13_OutsideATransactionIsEnoentAfterTheArgument) {
+TEST_F(Transaction, B13_EndValidatesArgumentBeforeTransactionId) {
   EXPECT_EQ(client_.ask(kTransactionEnd, {"X"}), "!EINVAL");
   EXPECT_EQ(client_.ask(kTransactionEnd, {"T"}), "!ENOENT");
   EXPECT_EQ(client_.ask(kTransactionEnd, {"F"}), "!ENOENT");
 }
 
-TEST_F(Transaction, B13_K3_AfterItsEndTheTransactionIsGone) {
+TEST_F(Transaction, B13_K3_IdIsInvalidAfterEnd) {
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.commit(tx), kOk);
   EXPECT_EQ(client_.commit(tx), "!ENOENT");
@@ -54,7 +54,7 @@ TEST_F(Transaction, B13_K3_AfterItsEndTheTransactionIsGone) {
   EXPECT_EQ(client_.read("/", tx), "!ENOENT");
 }
 
-TEST_F(Transaction, E1_SeesTheTreeAsItWasAtTheStart) {
+TEST_F(Transaction, E1_ReadsFromSnapshotTakenAtStart) {
   ASSERT_EQ(client_.write(at("/a"), "before"), kOk);
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(other_.write(at("/a"), "after"), kOk);
@@ -62,16 +62,16 @@ TEST_F(Transaction, E1_SeesTheTreeAsItWasAtTheStart) {
   EXPECT_EQ(client_.read(at("/a"), tx), "before");
   EXPECT_EQ(client_.read(at("/new"), tx), "!ENOENT");
   EXPECT_EQ(client_.list(at(), tx), "a");
-  EXPECT_EQ(client_.commit(tx), kOk) << "wrote nothing: commits at its base";
+  EXPECT_EQ(client_.commit(tx), kOk) << "a read-only transaction never conflicts";
 }
 
-TEST_F(Transaction, E5_SeesItsOwnWritesAndOthersOnlyAfterTheCommit) {
+TEST_F(Transaction, E5_WritesArePrivateUntilCommit) {
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.write(at("/a/b"), "v", tx), kOk);
   EXPECT_EQ(client_.read(at("/a/b"), tx), "v");
   EXPECT_EQ(client_.list(at("/a"), tx), "b");
   EXPECT_EQ(client_.perms(at("/a"), tx), "n0");
-  EXPECT_EQ(client_.read(at("/a/b")), "!ENOENT") << "nor does it outside";
+  EXPECT_EQ(client_.read(at("/a/b")), "!ENOENT") << "not visible outside the transaction";
   EXPECT_EQ(other_.read(at("/a/b")), "!ENOENT");
   ASSERT_EQ(client_.commit(tx), kOk);
   EXPECT_EQ(other_.read(at("/a/b")), "v");
@@ -89,7 +89,7 @@ TEST_F(Transaction, E5_AbortLeavesNoTrace) {
   EXPECT_EQ(client_.perms(at()), "n0");
 }
 
-TEST_F(Transaction, E5_E6_ReadOutsideWriteWriteIsEagainAndEndsIt) {
+TEST_F(Transaction, E5_E6_ReadWriteConflictIsEagainAndEndsTransaction) {
   ASSERT_EQ(client_.write(at("/a"), "0"), kOk);
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.read(at("/a"), tx), "0");
@@ -104,7 +104,7 @@ TEST_F(Transaction, E5_E6_ReadOutsideWriteWriteIsEagainAndEndsIt) {
   EXPECT_EQ(client_.commit(again), kOk);
 }
 
-TEST_F(Transaction, E2_E4_SiblingsCreatedSideBySideMerge) {
+TEST_F(Transaction, E2_E4_ConcurrentSiblingCreationDoesNotConflict) {
   ASSERT_EQ(client_.mkdir(at()), kOk);
   const std::uint32_t mine = client_.start();
   const std::uint32_t theirs = other_.start();
@@ -115,7 +115,7 @@ TEST_F(Transaction, E2_E4_SiblingsCreatedSideBySideMerge) {
   EXPECT_EQ(client_.list(at()), "a b");
 }
 
-TEST_F(Transaction, E3_E4_OnlyADifferentAnswerIsAConflict) {
+TEST_F(Transaction, E3_E4_ConflictsOnlyIfReplyWouldDiffer) {
   ASSERT_EQ(client_.write(at("/a"), "same"), kOk);
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.read(at("/a"), tx), "same");
@@ -125,7 +125,7 @@ TEST_F(Transaction, E3_E4_OnlyADifferentAnswerIsAConflict) {
   EXPECT_EQ(client_.commit(tx), kOk);
 }
 
-TEST_F(Transaction, E4_BlindWritesToOneNodeBothCommitAndTheLastWins) {
+TEST_F(Transaction, E4_BlindWritesBothCommitAndLastWins) {
   ASSERT_EQ(client_.write(at("/a"), "0"), kOk);
   const std::uint32_t mine = client_.start();
   const std::uint32_t theirs = other_.start();
@@ -136,7 +136,7 @@ TEST_F(Transaction, E4_BlindWritesToOneNodeBothCommitAndTheLastWins) {
   EXPECT_EQ(client_.read(at("/a")), "mine");
 }
 
-TEST_F(Transaction, E4_ANewChildConflictsOnlyWithWhoListedTheDirectory) {
+TEST_F(Transaction, E4_NewChildConflictsWithDirectoryListing) {
   ASSERT_EQ(client_.mkdir(at()), kOk);
   const std::uint32_t lists = client_.start();
   ASSERT_EQ(client_.list(at(), lists), "");
@@ -145,7 +145,7 @@ TEST_F(Transaction, E4_ANewChildConflictsOnlyWithWhoListedTheDirectory) {
   EXPECT_EQ(client_.commit(lists), "!EAGAIN");
 }
 
-TEST_F(Transaction, E3_AFailedReadIsAnAnswer) {
+TEST_F(Transaction, E3_FailedReadCanConflict) {
   ASSERT_EQ(client_.mkdir(at()), kOk);
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.read(at("/maybe"), tx), "!ENOENT");
@@ -154,7 +154,7 @@ TEST_F(Transaction, E3_AFailedReadIsAnAnswer) {
   EXPECT_EQ(client_.commit(tx), "!EAGAIN");
 }
 
-TEST_F(Transaction, E7_WatchesAndOtherTransactionsOutliveAnEnd) {
+TEST_F(Transaction, E7_EndPreservesWatchesAndOtherTransactions) {
   ASSERT_EQ(client_.watch(at(), "t"), kOk);
   const std::uint32_t one = client_.start();
   const std::uint32_t two = client_.start();
@@ -164,7 +164,7 @@ TEST_F(Transaction, E7_WatchesAndOtherTransactionsOutliveAnEnd) {
   EXPECT_THAT(client_.heard(), ElementsAre(at()));
 }
 
-TEST_F(Transaction, E8_J21_XSA421_RemovalOfWhatTheTransactionCreatedCommitsWhole) {
+TEST_F(Transaction, E8_J21_XSA421_RemovingNewlyCreatedNodesCommitsAtomically) {
   ASSERT_EQ(client_.mkdir(at("/keep")), kOk);
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.write(at("/new/a/b"), "v", tx), kOk);
@@ -177,7 +177,7 @@ TEST_F(Transaction, E8_J21_XSA421_RemovalOfWhatTheTransactionCreatedCommitsWhole
   EXPECT_EQ(client_.control({"check"}), "OK");
 }
 
-TEST_F(Transaction, E9_E10_SocketsHaveNoNodeLimitInATransaction) {
+TEST_F(Transaction, E9_E10_SocketsHaveNoTransactionNodeLimit) {
   const std::uint32_t tx = client_.start();
   for (int i = 0; i < 3000; ++i) {
     ASSERT_EQ(client_.write(at("/") + std::to_string(i), "v", tx), kOk) << i;
@@ -186,7 +186,7 @@ TEST_F(Transaction, E9_E10_SocketsHaveNoNodeLimitInATransaction) {
   EXPECT_EQ(client_.read(at("/2999")), "v");
 }
 
-TEST_F(Transaction, E11_J15_AFailedRequestDoesNotPoison) {
+TEST_F(Transaction, E11_J15_FailedRequestDoesNotPoisonTransaction) {
   const std::uint32_t tx = client_.start();
   EXPECT_EQ(client_.write("/bad//path", "v", tx), "!EINVAL");
   EXPECT_EQ(client_.rm("/", tx), "!EINVAL");
@@ -196,7 +196,7 @@ TEST_F(Transaction, E11_J15_AFailedRequestDoesNotPoison) {
   EXPECT_EQ(client_.read(at("/ok")), "v");
 }
 
-TEST_F(Transaction, B23_DomainRequestsInATransactionActAtOnce) {
+TEST_F(Transaction, B23_DomainRequestsTakeEffectImmediately) {
   const std::uint32_t tx = client_.start();
   EXPECT_EQ(client_.ask(kSetQuota, std::string_view(zstrings({"77", "nodes", "5"})), tx), kOk);
   EXPECT_EQ(client_.ask(kGetDomainPath, std::string_view(zstrings({"5"})), tx),
@@ -205,7 +205,7 @@ TEST_F(Transaction, B23_DomainRequestsInATransactionActAtOnce) {
   EXPECT_EQ(client_.ask(kGetQuota, {"77", "nodes"}), "5\0"s);
 }
 
-TEST_F(Transaction, B6_DirectoryPartInATransactionSeesItsOwnChildren) {
+TEST_F(Transaction, B6_DirectoryPartSeesUncommittedChildren) {
   ASSERT_EQ(client_.mkdir(at("/old")), kOk);
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.mkdir(at("/new"), tx), kOk);
@@ -215,11 +215,11 @@ TEST_F(Transaction, B6_DirectoryPartInATransactionSeesItsOwnChildren) {
   EXPECT_EQ(client_.commit(tx), kOk);
 }
 
-TEST_F(Transaction, K7_L5_ADomainIsBuiltInOneTransactionBesideOtherWork) {
+TEST_F(Transaction, K7_L5_DomainCreationCommitsDespiteConcurrentWrites) {
   for (const char* path : {"/local/domain", "/vm", "/libxl"}) ASSERT_EQ(client_.mkdir(path), kOk);
   const std::uint32_t tx = client_.start();
   for (const char* path : {"/local/domain/21", "/vm/u21", "/libxl/21"}) {
-    ASSERT_EQ(client_.rm(path, tx), kOk) << "missing, but its parent is there";
+    ASSERT_EQ(client_.rm(path, tx), kOk) << "the node is missing but its parent exists";
     ASSERT_EQ(client_.write(path, "", tx), kOk);
     ASSERT_EQ(client_.set_perms(path, "n0 r21", tx), kOk);
   }

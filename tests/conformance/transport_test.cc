@@ -1,4 +1,4 @@
-// Chapter A: what the socket itself promises.
+// Tests for the socket transport and message framing (conformance chapter A).
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -35,8 +35,8 @@ TEST_F(Transport, A3_SocketIsPrivateAndReplacesAStaleOne) {
   EXPECT_EQ(Client(other.socket_path()).list("/"), "tool");
 }
 
-TEST_F(Transport, A4_WhoMayConnectHasAllRights) {
-  if (geteuid() != 0) GTEST_SKIP() << "needs another user";
+TEST_F(Transport, A4_AnySocketClientIsPrivileged) {
+  if (geteuid() != 0) GTEST_SKIP() << "switching to another user requires root";
   VxenstoredProcess other({.parent_dir = "/dev/shm"});
   ASSERT_EQ(chmod(other.dir().c_str(), 0755), 0);
   ASSERT_EQ(chmod(other.socket_path().c_str(), 0666), 0);
@@ -49,7 +49,7 @@ TEST_F(Transport, A4_WhoMayConnectHasAllRights) {
   EXPECT_EQ(Client(other.socket_path()).read("/byNobody"), "1");
 }
 
-TEST_F(Transport, A5_ReplyCarriesTheIdsVerbatimAndTheTypeOfTheRequest) {
+TEST_F(Transport, A5_ReplyEchoesRequestIdsAndType) {
   Client client = connect();
   const std::uint32_t tx = client.start();
   client.send({kRead, 0xfedcba98, tx, zstrings({"/"})});
@@ -72,14 +72,14 @@ TEST_F(Transport, A6_Payload4096IsLegal) {
   EXPECT_EQ(client.read(at()), value);
 }
 
-TEST_F(Transport, A7_OverlongMessageClosesAtOnceWithoutAReply) {
+TEST_F(Transport, A7_OversizedMessageClosesConnectionWithoutReply) {
   Client client = connect();
   client.send_bytes(header_of_length(4097));
   EXPECT_THROW(client.receive(), WireError);
-  EXPECT_EQ(connect().list("/tool"), "xenstored") << "others do not notice";
+  EXPECT_EQ(connect().list("/tool"), "xenstored") << "other clients must be unaffected";
 }
 
-TEST_F(Transport, A7_RequestsBeforeAnOverlongOneAreApplied) {
+TEST_F(Transport, A7_RequestsBeforeOversizedMessageAreApplied) {
   Client client = connect();
   client.send_bytes(encode({kWrite, 1, 0, zstrings({at()}) + "x"}) + header_of_length(5000) +
                     encode({kWrite, 2, 0, zstrings({at("/never")}) + "x"}));
@@ -89,7 +89,7 @@ TEST_F(Transport, A7_RequestsBeforeAnOverlongOneAreApplied) {
   EXPECT_EQ(other.read(at("/never")), "!ENOENT");
 }
 
-TEST_F(Transport, A8_J20_NegativeLengthClosesAndNothingSpins) {
+TEST_F(Transport, A8_J20_NegativeLengthClosesConnectionWithoutLivelock) {
   for (const std::uint32_t length : {0x80000000U, 0xffffffffU, 0xfffffff0U}) {
     Client client = connect();
     client.send_bytes(header_of_length(length) + std::string(64, '\xff'));
@@ -99,7 +99,7 @@ TEST_F(Transport, A8_J20_NegativeLengthClosesAndNothingSpins) {
   EXPECT_EQ(other.write(at(), ""), kOk);
 }
 
-TEST_F(Transport, A9_EmptyPayloadIsAnsweredAtOnce) {
+TEST_F(Transport, A9_EmptyPayloadGetsImmediateReply) {
   Client client = connect();
   for (const std::uint32_t type : {kRead, kWrite, kWatch, kTransactionEnd, kControl, kSetQuota}) {
     EXPECT_EQ(client.ask(type, ""), "!EINVAL") << type_name(type);
@@ -107,7 +107,7 @@ TEST_F(Transport, A9_EmptyPayloadIsAnsweredAtOnce) {
   EXPECT_EQ(client.ask(kResetWatches, ""), kOk);
 }
 
-TEST_F(Transport, A10_AnyFragmentationIsOneRequest) {
+TEST_F(Transport, A10_ReassemblesFragmentedRequest) {
   Client client = connect();
   const std::string bytes = encode({kWrite, 3, 0, zstrings({at()}) + "slow"});
   for (const char byte : bytes) {
@@ -117,7 +117,7 @@ TEST_F(Transport, A10_AnyFragmentationIsOneRequest) {
   EXPECT_EQ(client.receive(), (Frame{kWrite, 3, 0, kOk}));
 }
 
-TEST_F(Transport, A10_ManyRequestsInOneWriteAndOneCutInTheMiddle) {
+TEST_F(Transport, A10_HandlesPipelinedRequestsEndingInPartialMessage) {
   Client client = connect();
   std::string bytes;
   for (std::uint32_t i = 0; i < 300; ++i) {
@@ -133,14 +133,14 @@ TEST_F(Transport, A10_ManyRequestsInOneWriteAndOneCutInTheMiddle) {
   EXPECT_EQ(client.receive(), (Frame{kWrite, 299, 0, kOk}));
 }
 
-TEST_F(Transport, A10_HalfAMessageBlocksNobody) {
+TEST_F(Transport, A10_PartialMessageDoesNotBlockOtherClients) {
   Client half = connect();
   half.send_bytes(encode({kRead, 1, 0, zstrings({"/"})}).substr(0, 9));
   Client other = connect();
   EXPECT_EQ(other.list("/tool"), "xenstored");
 }
 
-TEST_F(Transport, A11_L1_PipelinedRepliesComeInOrder) {
+TEST_F(Transport, A11_L1_PipelinedRepliesArriveInOrder) {
   Client client = connect();
   ASSERT_EQ(client.write(at(), "value"), kOk);
   std::string bytes;
@@ -157,13 +157,13 @@ TEST_F(Transport, A11_L1_PipelinedRepliesComeInOrder) {
   }
 }
 
-TEST_F(Transport, A11_K1_RequestIdZeroForEverythingWorks) {
+TEST_F(Transport, A11_K1_AllRequestsMayUseIdZero) {
   Client client = connect();
   for (int i = 0; i < 20; ++i) client.send({kRead, 0, 0, zstrings({"/tool"})});
   for (int i = 0; i < 20; ++i) EXPECT_EQ(client.receive(), (Frame{kRead, 0, 0, ""}));
 }
 
-TEST_F(Transport, A12_FullCloseAfterARequestStillAppliesIt) {
+TEST_F(Transport, A12_RequestSentBeforeCloseIsApplied) {
   for (int i = 0; i < 20; ++i) {
     connect().send({kWrite, 1, 0, zstrings({at("/") + std::to_string(i)}) + "x"});
     ASSERT_TRUE(eventually([&] { return connect().read(at("/") + std::to_string(i)) == "x"; }))
@@ -171,7 +171,7 @@ TEST_F(Transport, A12_FullCloseAfterARequestStillAppliesIt) {
   }
 }
 
-TEST_F(Transport, A12_ManyRequestsThenFullCloseAreAllApplied) {
+TEST_F(Transport, A12_PipelinedRequestsSentBeforeCloseAreApplied) {
   {
     Client client = connect();
     std::string bytes;
@@ -183,7 +183,7 @@ TEST_F(Transport, A12_ManyRequestsThenFullCloseAreAllApplied) {
   EXPECT_TRUE(eventually([&] { return connect().read(at("/499")) == "x"; }));
 }
 
-TEST_F(Transport, A12_HalfCloseAppliesAndAnswersEverythingSent) {
+TEST_F(Transport, A12_RequestsSentBeforeHalfCloseGetReplies) {
   Client client = connect();
   std::string bytes;
   for (std::uint32_t i = 0; i < 100; ++i) {
@@ -195,7 +195,7 @@ TEST_F(Transport, A12_HalfCloseAppliesAndAnswersEverythingSent) {
   EXPECT_TRUE(client.closed_by_peer(seconds(5)));
 }
 
-TEST_F(Transport, A12_HalfARequestAtTheEndIsNotApplied) {
+TEST_F(Transport, A12_PartialRequestAtEofIsDiscarded) {
   Client client = connect();
   client.send_bytes(encode({kWrite, 1, 0, zstrings({at()}) + "whole"}) +
                     encode({kWrite, 2, 0, zstrings({at()}) + "half a value"}).substr(0, 40));
@@ -205,7 +205,7 @@ TEST_F(Transport, A12_HalfARequestAtTheEndIsNotApplied) {
   EXPECT_EQ(connect().read(at()), "whole");
 }
 
-TEST_F(Transport, A12_E7_TheEndDropsWatchesAndTransactions) {
+TEST_F(Transport, A12_E7_DisconnectDropsWatchesAndTransactions) {
   Client other = connect();
   const std::string watches = status(other, "watches");
   const std::string transactions = status(other, "transactions");
@@ -222,7 +222,7 @@ TEST_F(Transport, A12_E7_TheEndDropsWatchesAndTransactions) {
   EXPECT_EQ(other.read(at()), "!ENOENT");
 }
 
-TEST_F(Transport, A14_AClientThatStopsReadingStallsNobody) {
+TEST_F(Transport, A14_StalledReaderDoesNotBlockOtherClients) {
   Client stalled = connect();
   ASSERT_EQ(stalled.write(at(), std::string(4000, 'v')), kOk);
   std::string bytes;
@@ -230,7 +230,7 @@ TEST_F(Transport, A14_AClientThatStopsReadingStallsNobody) {
   stalled.send_bytes(bytes);
   Client other = connect();
   for (int i = 0; i < 100; ++i) ASSERT_EQ(other.read(at()).size(), 4000U);
-  // And it is served to the end once it reads.
+  // The stalled client receives all its replies once it resumes reading.
   for (std::uint32_t i = 0; i < 1500; ++i) {
     const auto frame = stalled.receive();
     ASSERT_TRUE(frame);

@@ -1,4 +1,4 @@
-// Chapter D: which events come of which change.
+// Tests for the watch events that each kind of change fires (conformance chapter D).
 #include "tests/conformance/watcher_fixture.hh"
 
 namespace vxs::conformance {
@@ -9,12 +9,12 @@ using testing::UnorderedElementsAre;
 
 class WatchEvent : public WatcherTest {
  protected:
-  /// Watches `path` with its own name as token.
+  /// Registers a watch on `path`, using the path as the token.
   void listen(const std::string& path) { ASSERT_EQ(client_.watch(path, path), kOk); }
 };
 INSTANTIATE_TEST_SUITE_P(Dom0, WatchEvent, WatcherTest::transports(), WatcherTest::name);
 
-TEST_P(WatchEvent, D1_MatchesThePathItselfAndWhatIsBelowIt) {
+TEST_P(WatchEvent, D1_MatchesWatchedPathAndDescendants) {
   listen(at("/a"));
   for (const char* path : {"/a", "/a/b", "/a/b/c"}) {
     ASSERT_EQ(client_.write(at() + path, "v"), kOk);
@@ -24,14 +24,14 @@ TEST_P(WatchEvent, D1_MatchesThePathItselfAndWhatIsBelowIt) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_P(WatchEvent, D1_TheRootMatchesEveryNode) {
+TEST_P(WatchEvent, D1_RootWatchMatchesEveryNode) {
   listen("/");
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   ASSERT_EQ(client_.write("/", ""), kOk);
   EXPECT_THAT(client_.heard(), ElementsAre(at("/a/b"), "/"));
 }
 
-TEST_P(WatchEvent, D2_DepthCountsTheLevelsBelow) {
+TEST_P(WatchEvent, D2_DepthLimitsMatchingLevels) {
   ASSERT_EQ(client_.watch(at("/w"), "0", "0"), kOk);
   ASSERT_EQ(client_.watch(at("/w"), "1", "1"), kOk);
   ASSERT_EQ(client_.watch(at("/w"), "2", "2"), kOk);
@@ -47,7 +47,7 @@ TEST_P(WatchEvent, D2_DepthCountsTheLevelsBelow) {
   EXPECT_EQ(tokens("/a/b/c"), "");
 }
 
-TEST_P(WatchEvent, D2_DepthOneOnTheRootMeansItsChildren) {
+TEST_P(WatchEvent, D2_DepthOneOnRootMatchesOnlyItsChildren) {
   ASSERT_EQ(client_.watch("/", "t", "1"), kOk);
   ASSERT_EQ(client_.write(at("/below"), "v"), kOk);
   EXPECT_THAT(client_.heard(), IsEmpty());
@@ -55,7 +55,7 @@ TEST_P(WatchEvent, D2_DepthOneOnTheRootMeansItsChildren) {
   EXPECT_THAT(client_.heard(), ElementsAre(at()));
 }
 
-TEST_P(WatchEvent, D3_K3_RelativeWatchesHearRelativePathsWhoeverSpeaks) {
+TEST_P(WatchEvent, D3_K3_RelativeWatchReportsRelativePaths) {
   ASSERT_EQ(client_.watch("dev", "t"), kOk);
   Client other = connect();
   ASSERT_EQ(other.write("/local/domain/0/dev/vif/0", "v"), kOk);
@@ -65,7 +65,7 @@ TEST_P(WatchEvent, D3_K3_RelativeWatchesHearRelativePathsWhoeverSpeaks) {
   EXPECT_THAT(client_.heard(), ElementsAre("dev"));
 }
 
-TEST_P(WatchEvent, D4_EachMatchingWatchHasItsEvent) {
+TEST_P(WatchEvent, D4_FiresOneEventPerMatchingWatch) {
   listen(at());
   listen(at("/a"));
   ASSERT_EQ(client_.watch(at("/a"), "second"), kOk);
@@ -97,7 +97,7 @@ TEST_P(WatchEvent, D5_RecursiveRemoveFiresOncePerAncestor) {
               UnorderedElementsAre(Event{at("/a"), at()}, Event{at("/a"), at("/a")}));
 }
 
-TEST_P(WatchEvent, D5_NodesOfTheSubtreeFireTheirOwnWatchesChildrenFirst) {
+TEST_P(WatchEvent, D5_RecursiveRemoveFiresDescendantWatchesFirst) {
   ASSERT_EQ(client_.write(at("/a/b/c"), "v"), kOk);
   for (const char* path : {"/a", "/a/b", "/a/b/c"}) listen(at() + path);
   ASSERT_EQ(client_.rm(at("/a")), kOk);
@@ -106,14 +106,14 @@ TEST_P(WatchEvent, D5_NodesOfTheSubtreeFireTheirOwnWatchesChildrenFirst) {
                           Event{at("/a"), at("/a")}));
 }
 
-TEST_P(WatchEvent, D5_DepthIsNoMatterForExactMatches) {
+TEST_P(WatchEvent, D5_ExactMatchIgnoresDepth) {
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   ASSERT_EQ(client_.watch(at("/a/b"), "t", "0"), kOk);
   ASSERT_EQ(client_.rm(at("/a")), kOk);
   EXPECT_THAT(client_.heard(), ElementsAre(at("/a/b")));
 }
 
-TEST_P(WatchEvent, D6_L7_WhatDidNotExistDoesNotFire) {
+TEST_P(WatchEvent, D6_L7_RemoveDoesNotFireForNonexistentNodes) {
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   listen(at("/a/b/never"));
   listen(at("/a/other"));
@@ -121,8 +121,8 @@ TEST_P(WatchEvent, D6_L7_WhatDidNotExistDoesNotFire) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_P(WatchEvent, D10_ConnectionsInOrderOfCreationThenRegistration) {
-  // One socket of each side is enough to see the order within a connection.
+TEST_P(WatchEvent, D10_EventsFollowWatchRegistrationOrder) {
+  // This covers only the order within a single connection.
   listen(at("/a/b"));
   listen(at());
   listen(at("/a"));
@@ -131,7 +131,7 @@ TEST_P(WatchEvent, D10_ConnectionsInOrderOfCreationThenRegistration) {
                                            Event{at("/a/b"), at("/a")}));
 }
 
-TEST_P(WatchEvent, D11_ACommitFiresOncePerNodeInOrderOfFirstAccess) {
+TEST_P(WatchEvent, D11_CommitFiresOncePerNodeInOrderOfFirstAccess) {
   listen(at());
   const std::uint32_t tx = client_.start();
   ASSERT_EQ(client_.write(at("/a"), "1", tx), kOk);
@@ -142,7 +142,7 @@ TEST_P(WatchEvent, D11_ACommitFiresOncePerNodeInOrderOfFirstAccess) {
   EXPECT_THAT(client_.heard(), ElementsAre(at("/a"), at("/b")));
 }
 
-TEST_P(WatchEvent, D11_ARemovalInATransactionFiresTheRootFirst) {
+TEST_P(WatchEvent, D11_TransactionalRemoveFiresSubtreeRootFirst) {
   ASSERT_EQ(client_.write(at("/a/b/c"), "v"), kOk);
   for (const char* path : {"/a/b/c", "/a/b", "/a"}) listen(at() + path);
   const std::uint32_t tx = client_.start();
@@ -152,7 +152,7 @@ TEST_P(WatchEvent, D11_ARemovalInATransactionFiresTheRootFirst) {
                                            Event{at("/a/b/c"), at("/a/b/c")}));
 }
 
-TEST_P(WatchEvent, D12_MkdirOfAnExistingNodeAndImplicitParentsAreSilent) {
+TEST_P(WatchEvent, D12_NoEventsForExistingMkdirOrImplicitParents) {
   ASSERT_EQ(client_.mkdir(at("/there")), kOk);
   listen(at());
   const std::uint32_t tx = client_.start();
@@ -163,7 +163,7 @@ TEST_P(WatchEvent, D12_MkdirOfAnExistingNodeAndImplicitParentsAreSilent) {
   EXPECT_THAT(client_.heard(), ElementsAre(at("/new/deep/leaf")));
 }
 
-TEST_P(WatchEvent, D13_CreatedAndRemovedInOneTransactionIsSilent) {
+TEST_P(WatchEvent, D13_NoEventsForCreateAndRemoveInOneTransaction) {
   ASSERT_EQ(client_.mkdir(at()), kOk);
   listen(at("/temporary"));
   const std::uint32_t tx = client_.start();
@@ -173,7 +173,7 @@ TEST_P(WatchEvent, D13_CreatedAndRemovedInOneTransactionIsSilent) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_P(WatchEvent, D13_RemovedAndCreatedAgainFiresBoth) {
+TEST_P(WatchEvent, D13_RemoveAndRecreateFiresBothEvents) {
   ASSERT_EQ(client_.write(at("/a/b"), "v"), kOk);
   listen(at());
   const std::uint32_t tx = client_.start();
@@ -183,7 +183,7 @@ TEST_P(WatchEvent, D13_RemovedAndCreatedAgainFiresBoth) {
   EXPECT_THAT(client_.heard(), UnorderedElementsAre(at("/a"), at("/a/b")));
 }
 
-TEST_P(WatchEvent, D13_AbortAndConflictFireNothing) {
+TEST_P(WatchEvent, D13_AbortAndConflictFireNoEvents) {
   ASSERT_EQ(client_.write(at("/a"), "0"), kOk);
   listen(at());
   const std::uint32_t aborted = client_.start();
@@ -198,7 +198,7 @@ TEST_P(WatchEvent, D13_AbortAndConflictFireNothing) {
   EXPECT_THAT(client_.heard(), ElementsAre(at("/a")));
 }
 
-TEST_P(WatchEvent, D14_IdenticalQueuedEventsMergeAndTheLastIsNeverLost) {
+TEST_P(WatchEvent, D14_DuplicateQueuedEventsCoalesceWithoutLosingLast) {
   listen(at());
   Client other = connect();
   std::string writes;
@@ -215,7 +215,7 @@ TEST_P(WatchEvent, D14_IdenticalQueuedEventsMergeAndTheLastIsNeverLost) {
   EXPECT_EQ(client_.heard().size(), 1U);
 }
 
-TEST_P(WatchEvent, D14_DifferentTokensAndPathsDoNotMerge) {
+TEST_P(WatchEvent, D14_DistinctTokensAndPathsAreNotCoalesced) {
   for (int i = 0; i < 20; ++i) ASSERT_EQ(client_.watch(at(), std::to_string(i)), kOk);
   std::string writes;
   for (std::uint32_t i = 0; i < 10; ++i) {
@@ -226,7 +226,7 @@ TEST_P(WatchEvent, D14_DifferentTokensAndPathsDoNotMerge) {
   EXPECT_EQ(client_.drain().size(), 200U);
 }
 
-TEST_P(WatchEvent, D15_D16_PrivilegedWatchersAreNotExpired) {
+TEST_P(WatchEvent, D15_D16_EventsForPrivilegedWatchersDoNotExpire) {
   listen(at());
   Client other = connect();
   ASSERT_EQ(other.write(at(), "v"), kOk);
@@ -234,7 +234,7 @@ TEST_P(WatchEvent, D15_D16_PrivilegedWatchersAreNotExpired) {
   EXPECT_THAT(client_.heard(), ElementsAre(at()));
 }
 
-TEST_P(WatchEvent, D17_NothingFiresForRefusedDomainRequests) {
+TEST_P(WatchEvent, D17_FailedDomainRequestsFireNoEvents) {
   listen("@introduceDomain");
   listen("@releaseDomain");
   EXPECT_EQ(client_.ask(kIntroduce, {"5", "1", "1"}), "!EINVAL");
@@ -242,7 +242,7 @@ TEST_P(WatchEvent, D17_NothingFiresForRefusedDomainRequests) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_P(WatchEvent, D18_K10_SpecialWatchesHaveTheirInitialEvent) {
+TEST_P(WatchEvent, D18_K10_SpecialWatchesFireInitialEvent) {
   for (const char* path : {"@introduceDomain", "@releaseDomain", "@releaseDomain/5"}) {
     EXPECT_EQ(client_.ask(kWatch, {path, "domlist"}), kOk);
     EXPECT_THAT(client_.drain(), ElementsAre(Event{path, "domlist"}));

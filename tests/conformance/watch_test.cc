@@ -1,4 +1,4 @@
-// B9..B11: asking for events.
+// Tests for WATCH, UNWATCH and RESET_WATCHES (B9 to B11).
 #include "tests/conformance/watcher_fixture.hh"
 
 namespace vxs::conformance {
@@ -9,20 +9,20 @@ using namespace std::string_literals;
 class Watch : public WatcherTest {};
 INSTANTIATE_TEST_SUITE_P(Dom0, Watch, WatcherTest::transports(), WatcherTest::name);
 
-TEST_P(Watch, B9_WrongNumbersOfStringsAreEinval) {
+TEST_P(Watch, B9_RejectsWrongArgumentCount) {
   for (const auto& payload : {""s, "/a\0"s, "/a\0t"s, "/a\0t\0001\0x\0"s}) {
     EXPECT_EQ(client_.ask(kWatch, payload), "!EINVAL");
   }
 }
 
-TEST_P(Watch, B9_A19_DepthIsOfferedToSocketsAndNegativeIsEinval) {
+TEST_P(Watch, B9_A19_AcceptsNonNegativeDepth) {
   EXPECT_EQ(client_.watch(at(), "a", "0"), kOk);
   EXPECT_EQ(client_.watch(at(), "b", "7"), kOk);
   EXPECT_EQ(client_.ask(kWatch, {at(), "c", "-1"}), "!EINVAL");
   EXPECT_EQ(client_.ask(kWatch, {"/bad//path", "c", "-1"}), "!EINVAL");
 }
 
-TEST_P(Watch, B9_DuplicateIsTheSamePathAndTokenWhateverSpellingOrDepth) {
+TEST_P(Watch, B9_DetectsDuplicateByCanonicalPathAndToken) {
   ASSERT_EQ(client_.watch("dup", "t"), kOk);
   EXPECT_EQ(client_.ask(kWatch, {"dup", "t"}), "!EEXIST");
   EXPECT_EQ(client_.ask(kWatch, {"/local/domain/0/dup", "t"}), "!EEXIST");
@@ -32,25 +32,25 @@ TEST_P(Watch, B9_DuplicateIsTheSamePathAndTokenWhateverSpellingOrDepth) {
   EXPECT_EQ(other.watch("dup", "t"), kOk) << "watches belong to their connection";
 }
 
-TEST_P(Watch, B9_ADuplicateFiresNoSecondInitialEvent) {
+TEST_P(Watch, B9_DuplicateFiresNoInitialEvent) {
   ASSERT_EQ(client_.watch(at(), "t"), kOk);
   EXPECT_EQ(client_.ask(kWatch, {at(), "t"}), "!EEXIST");
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_P(Watch, B9_InitialEventSaysThePathAsTheClientDid) {
+TEST_P(Watch, B9_InitialEventEchoesPathAsGiven) {
   for (const char* path : {"relative/path", "/absolute/path", "@releaseDomain", "@foo", "/"}) {
     EXPECT_EQ(client_.ask(kWatch, {path, "token"}), kOk);
     EXPECT_THAT(client_.drain(), ElementsAre(Event{path, "token"}));
   }
 }
 
-TEST_P(Watch, B9_NeitherNodeNorRightIsNeeded) {
+TEST_P(Watch, B9_DoesNotRequireExistingNode) {
   EXPECT_EQ(client_.watch(at("/does/not/exist"), "t"), kOk);
   EXPECT_EQ(client_.watch("@doesNotExist", "t"), kOk);
 }
 
-TEST_P(Watch, B9_K5_TokenIsAnyBytesAndComesBackExactly) {
+TEST_P(Watch, B9_K5_TokenIsReturnedByteForByte) {
   std::string all;
   for (int byte = 1; byte < 256; ++byte) all.push_back(static_cast<char>(byte));
   for (const auto& token : {all, ""s, "TOK|0xffff|0001"s}) {
@@ -59,18 +59,18 @@ TEST_P(Watch, B9_K5_TokenIsAnyBytesAndComesBackExactly) {
   }
 }
 
-TEST_P(Watch, B9_J9_EventsOver4096AreDroppedAndNothingElseHappens) {
+TEST_P(Watch, B9_J9_OversizedEventsAreDroppedAndWatchSurvives) {
   const std::string token(4096 - 2 - at().size(), 't');
   EXPECT_EQ(client_.ask(kWatch, {at(), token}), kOk);
   EXPECT_THAT(client_.drain(), ElementsAre(Event{at(), token})) << "exactly 4096 bytes";
-  // One byte more below it: 4096 for the request, more for the event.
+  // The event for a longer path would exceed 4096 bytes, so it is dropped.
   EXPECT_EQ(client_.write(at("/x"), "v"), kOk);
   EXPECT_THAT(client_.drain(), IsEmpty());
   EXPECT_EQ(client_.write(at(), "v"), kOk);
   EXPECT_EQ(client_.drain().size(), 1U) << "the watch still works";
 }
 
-TEST_P(Watch, B10_NeedsTwoStringsAGoodPathAndTheWatch) {
+TEST_P(Watch, B10_UnwatchValidatesArgumentsPathAndToken) {
   ASSERT_EQ(client_.watch(at(), "t"), kOk);
   for (const auto& payload : {""s, at() + "\0"s, at() + "\0t"s, at() + "\0t\0001\0"s}) {
     EXPECT_EQ(client_.ask(kUnwatch, payload), "!EINVAL");
@@ -84,7 +84,7 @@ TEST_P(Watch, B10_NeedsTwoStringsAGoodPathAndTheWatch) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_P(Watch, B10_RelativeAndAbsoluteSpellingsAreEqual) {
+TEST_P(Watch, B10_RelativeAndAbsolutePathsAreEquivalent) {
   ASSERT_EQ(client_.watch("spelling", "t"), kOk);
   EXPECT_EQ(client_.unwatch("/local/domain/0/spelling", "t"), kOk);
 }
@@ -98,7 +98,7 @@ TEST_P(Watch, B10_K2_QueuedEventsStayQueued) {
   EXPECT_EQ(client_.receive(), (Frame{kUnwatch, 2, 0, kOk}));
 }
 
-TEST_P(Watch, B11_K4_DropsWatchesAndTransactionsWhateverThePayload) {
+TEST_P(Watch, B11_K4_ResetDropsWatchesAndTransactionsForAnyPayload) {
   for (const auto& payload : {""s, "\0"s, "anything"s}) {
     ASSERT_EQ(client_.watch(at(), "t"), kOk);
     const std::uint32_t tx = client_.start();
@@ -135,7 +135,7 @@ TEST_P(Watch, B11_J11_ResetLeavesNoIndexEntries) {
   EXPECT_THAT(client_.heard(), IsEmpty());
 }
 
-TEST_P(Watch, B11_OthersKeepTheirs) {
+TEST_P(Watch, B11_ResetDoesNotAffectOtherConnections) {
   Client other = connect();
   ASSERT_EQ(other.watch(at(), "t"), kOk);
   const std::uint32_t tx = other.start();
@@ -145,7 +145,7 @@ TEST_P(Watch, B11_OthersKeepTheirs) {
   EXPECT_EQ(other.commit(tx), kOk);
 }
 
-TEST_P(Watch, G1_L20_SocketsHaveNoLimitOfWatches) {
+TEST_P(Watch, G1_L20_SocketsHaveNoWatchLimit) {
   for (int i = 0; i < 400; ++i) {
     ASSERT_EQ(client_.ask(kWatch, {at(), std::to_string(i)}), kOk) << i;
   }

@@ -1,4 +1,4 @@
-// Runs a watch test once for each kind of dom0 watcher: a socket client and the kernel's ring.
+// A fixture that runs each watch test over both dom0 transports: a socket and the kernel's ring.
 #pragma once
 
 #include <chrono>
@@ -11,13 +11,14 @@
 
 namespace vxs::conformance {
 
-/// A client on dom0's ring. There is only one ring, so it first removes the previous test's state.
+/// A client on dom0's ring. All tests share this ring, so the constructor removes the previous
+/// test's watches and transactions.
 class Dom0RingClient final : public Client {
  public:
   explicit Dom0RingClient(FakeMachine& machine) : ring_(machine.machine(), 0) {
     (void)ring_.call(kResetWatches, zstrings({""}));
   }
-  /// Leaves no partly read message for the next client.
+  /// Ensures that the next client does not start in the middle of a message.
   ~Dom0RingClient() override { EXPECT_NO_THROW((void)ring_.call(kResetWatches, zstrings({""}))); }
 
   void send_bytes(std::string_view bytes) override { ring_.send_bytes(bytes); }

@@ -1,5 +1,5 @@
-// Traces of a real daemon, read by the real tshark. Each filter in docs/how-to/packet-trace.md is
-// tried.
+// Tests the Wireshark dissector by running tshark on traces from a real daemon. Covers every filter
+// in docs/how-to/packet-trace.md.
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -38,7 +38,7 @@ class Wireshark : public testing::Test {
     const std::string plugins = home_.path() + "/.local/lib/wireshark/plugins";
     std::filesystem::create_directories(plugins);
     std::filesystem::copy(kSource + "/tools/wireshark/xenstore.lua", plugins);
-    prctl(PR_SET_NAME, "xl");  // what the daemon takes for the name of its client
+    prctl(PR_SET_NAME, "xl");  // The daemon uses the process name to identify the client.
     dom0_.emplace(daemon_.socket_path());
     machine_.create_domain(kGuest);
     EXPECT_EQ(make_home(*dom0_, kGuest), "");
@@ -46,9 +46,9 @@ class Wireshark : public testing::Test {
     EXPECT_EQ(dom0_->ask(kIntroduce, guest_->introduction()), kOk);
   }
 
-  /// The lines that tshark prints of the trace.
+  /// Runs tshark on the trace and returns its output lines.
   [[nodiscard]] Rows tshark(const std::string& arguments) const {
-    // That of Debian 13 loads no personal plugins for root.
+    // Debian 13's tshark does not load personal plugins when run as root.
     const std::string user =
         ::geteuid() == 0 ? "setpriv --reuid nobody --regid nogroup --clear-groups" : "";
     const std::string script =
@@ -61,7 +61,8 @@ class Wireshark : public testing::Test {
     EXPECT_EQ(run.exit_code, 0) << arguments << "\n" << run.output;
     return rows;
   }
-  /// "5 reply READ /local/domain/5/x ENOENT" for each message that passes the filter.
+  /// Returns one row, such as "5 reply READ /local/domain/5/x ENOENT", for each message that
+  /// matches `filter`.
   [[nodiscard]] Rows passing(const std::string& filter) const {
     Rows rows =
         tshark("-Y '" + filter +
@@ -72,7 +73,7 @@ class Wireshark : public testing::Test {
   }
 
   TempDir dir_{"/dev/shm"};
-  TempDir home_{"/dev/shm"};  ///< of tshark
+  TempDir home_{"/dev/shm"};  ///< Home directory for tshark.
   std::string trace_ = dir_.path() + "/trace.pcapng";
   FakeMachine machine_;
   VxenstoredProcess daemon_{{.parent_dir = "/dev/shm", .machine = machine_.dir()}};
@@ -80,7 +81,8 @@ class Wireshark : public testing::Test {
   std::optional<FakeGuest> guest_;
 };
 
-/// Who says nothing and waits for nothing: the request has no answer.
+/// Sends a request and disconnects before the daemon reads it, so that the trace contains a request
+/// without a reply.
 void ask_and_go(VxenstoredProcess& daemon, const std::string& trace) {
   daemon.process().signal(SIGSTOP);
   {
@@ -91,7 +93,7 @@ void ask_and_go(VxenstoredProcess& daemon, const std::string& trace) {
   EXPECT_TRUE(eventually([&] { return contents(trace).find("/unheard") != std::string::npos; }));
 }
 
-/// The filters of the table in docs/how-to/packet-trace.md.
+/// Extracts the filters from the table in docs/how-to/packet-trace.md.
 Rows documented_filters() {
   const std::string text = contents(kSource + "/docs/how-to/packet-trace.md");
   const std::regex row(R"(\n\| [^|]*\? \| `([^`]*)` \|)");
@@ -102,7 +104,7 @@ Rows documented_filters() {
   return filters;
 }
 
-TEST_F(Wireshark, TheFiltersInTheDocumentAnswerTheirQuestions) {
+TEST_F(Wireshark, DocumentedFiltersMatchExpectedMessages) {
   Client& dom0 = *dom0_;
   FakeGuest& guest = *guest_;
   const std::string home = "/local/domain/5/";
@@ -118,8 +120,9 @@ TEST_F(Wireshark, TheFiltersInTheDocumentAnswerTheirQuestions) {
   ASSERT_EQ(write(guest, "/local/domain/0/x", "1"), "EACCES");
   ASSERT_EQ(write(guest, "device/vif/0/state", "3"), "");
   ASSERT_EQ(write(guest, "device/vif/0/state", "4"), "");
-  guest.send({kRead, 77, 0, zstrings({"large"})});  // its ring has no room for the answer
-  // The answer's time counts from when the daemon has read the request.
+  guest.send({kRead, 77, 0, zstrings({"large"})});  // The reply does not fit into the ring.
+  // Response time is measured from when the daemon reads the request, so wait for that before
+  // adding the delay.
   ASSERT_TRUE(eventually([&] {
     return guest.page().get(GuestPage::kRspProd) != guest.page().get(GuestPage::kRspCons);
   }));
@@ -143,9 +146,9 @@ TEST_F(Wireshark, TheFiltersInTheDocumentAnswerTheirQuestions) {
   Rows of_xl = of_transaction;
   of_xl.insert(of_xl.end(), {"0 request WATCH " + data, "0 reply WATCH " + data, event, event,
                              "0 request READ /unheard", "0 request CONTROL"});
-  // With it Client::watch() waits for the first event.
+  // Client::watch() uses this round trip to wait for the initial event.
   of_xl.insert(of_xl.end(), {"0 request GET_DOMAIN_PATH", "0 reply GET_DOMAIN_PATH"});
-  // The answer to logfile leaves when the trace has begun.
+  // The reply to `logfile` is sent after tracing has started.
   of_xl.emplace_back("0 reply CONTROL");
 
   std::map<std::string, testing::Matcher<Rows>> answers{
@@ -160,7 +163,7 @@ TEST_F(Wireshark, TheFiltersInTheDocumentAnswerTheirQuestions) {
                    "5 reply WRITE /local/domain/0/x EACCES")},
       {R"(xenstore.error == "EAGAIN")", ElementsAre("0 reply TRANSACTION_END EAGAIN")},
       {R"(xenstore.transaction == 42)", testing::ElementsAreArray(of_transaction)},
-      // A busy machine has more of them.
+      // Other replies may also be slow on a busy machine.
       {R"(xenstore.kind == "reply" && xenstore.time > 0.01)",
        Contains("5 reply READ " + home + "large")},
       {R"(xenstore.kind == "request" && !xenstore.reply_in)",
@@ -174,14 +177,14 @@ TEST_F(Wireshark, TheFiltersInTheDocumentAnswerTheirQuestions) {
   const Rows filters = documented_filters();
   EXPECT_EQ(filters.size(), answers.size());
   for (const auto& filter : filters) {
-    ASSERT_TRUE(answers.contains(filter)) << "nothing here tries " << filter;
+    ASSERT_TRUE(answers.contains(filter)) << "no expected result for filter " << filter;
     EXPECT_THAT(passing(std::regex_replace(filter, std::regex("== 42"), "== " + began[0])),
                 answers.at(filter))
         << filter;
   }
 }
 
-TEST_F(Wireshark, AMessageIsLinkedToItsRequest) {
+TEST_F(Wireshark, LinksRepliesAndEventsToRequests) {
   ASSERT_EQ(dom0_->control({"logfile", trace_}), "OK");
   ASSERT_EQ(dom0_->watch("/local/domain/5/a/b", "token"), kOk);
   ASSERT_EQ(write(*guest_, "a/b", "1"), "");
@@ -193,7 +196,7 @@ TEST_F(Wireshark, AMessageIsLinkedToItsRequest) {
   ASSERT_EQ(guest_->call(kRm, zstrings({"a"})).error(), "");
   EXPECT_EQ(dom0_->drain().size(), 1U);
 
-  std::map<std::string, std::string> requests;  // types, by number of the frame
+  std::map<std::string, std::string> requests;  // Message type by frame number.
   Rows causes;
   for (const auto& row : tshark("-T fields -E separator=/s -e frame.number -e xenstore.kind "
                                 "-e xenstore.type -e xenstore.request_in")) {
@@ -209,8 +212,8 @@ TEST_F(Wireshark, AMessageIsLinkedToItsRequest) {
   EXPECT_THAT(causes, ElementsAre("WATCH", "WRITE", "WRITE", "RM"));
 }
 
-// What guests choose goes through the dissector, and to the terminal of who reads the trace.
-TEST_F(Wireshark, AGuestThatSendsAnythingConfusesNobody) {
+// Guest-controlled data passes through the dissector and reaches the user's terminal.
+TEST_F(Wireshark, HandlesArbitraryGuestInput) {
   ASSERT_EQ(dom0_->control({"logfile", trace_, "domid=5"}), "OK");
   std::mt19937 random(5);
   const Rows words{

@@ -1,3 +1,5 @@
+// Entry points of the differential tests. See README.md for the design.
+
 #include <gtest/gtest.h>
 
 #include <array>
@@ -24,11 +26,11 @@ uint64_t number_from_env(const char* name, uint64_t otherwise) {
 }
 
 uint64_t seed() { return number_from_env("VXS_DIFF_SEED", 20260803); }
-// So many that a run meets all that it must.
+// Enough steps for a run to produce all required outcomes.
 constexpr size_t kSteps = 10'000;
 constexpr size_t kLimitedSteps = 5'000;
 size_t steps(size_t otherwise = kSteps) { return number_from_env("VXS_DIFF_STEPS", otherwise); }
-// Between two stock daemons, which show whether the comparison itself finds differences.
+// Length of the runs between two stock daemons, which check the harness for false positives.
 constexpr size_t kStockSteps = 2'000;
 std::chrono::seconds shrink_time() {
   return std::chrono::seconds(number_from_env("VXS_DIFF_SHRINK_SECONDS", 60));
@@ -38,7 +40,7 @@ RunResult expect_no_difference(const Pairing& pairing, uint64_t with_seed, size_
                                Mix mix = Mix::kSockets) {
   RunResult result = run_random(pairing, with_seed, count, mix);
   for (const auto& [entry, times] : result.intended) {
-    std::cout << "intended, " << times << " times: " << entry << "\n";
+    std::cout << "intended difference (" << times << "x): " << entry << "\n";
   }
   if (!result.difference) return result;
   const auto small = shrink(pairing, result, shrink_time());
@@ -50,14 +52,14 @@ RunResult expect_no_difference(const Pairing& pairing, uint64_t with_seed, size_
 
 class DifferentialTest : public ::testing::Test {};
 
-/// Which differences are intended is told of Xen 4.17's daemon, which Debian 12 has. Later ones
-/// differ in other ways.
+/// The table of intended differences describes C xenstored 4.17 (Debian 12). Later versions differ
+/// from vxenstored in other ways, so these tests are skipped for them.
 class DifferenceTo417 : public DifferentialTest {
  protected:
   void SetUp() override {
     const std::string reference = support::xen_program("xenstored");
     if (reference.find("/xen-4.17/") == std::string::npos) {
-      GTEST_SKIP() << "This needs the xenstored of Xen 4.17, and here is " << reference;
+      GTEST_SKIP() << "requires C xenstored 4.17, found " << reference;
     }
   }
 };
@@ -67,8 +69,8 @@ void expect_met(const RunResult& result, const Answers& answers) {
   for (const char* answer : answers) EXPECT_GT(result.answers.count(answer), 0U) << answer;
 }
 
-// What a run must have seen to mean anything: each message type answered, and
-// the errors that random requests should meet.
+// Minimum coverage of a run: a reply to each message type, and each error that random requests are
+// expected to trigger.
 constexpr std::array<const char*, 53> kMustOccur = {"READ OK",
                                                     "READ ENOENT",
                                                     "READ EINVAL",
@@ -127,14 +129,14 @@ TEST_F(DifferentialTest, TwoStockDaemonsShowNoDifference) {
   expect_no_difference({stock_c(), stock_c(), false}, seed(), kStockSteps);
 }
 
-TEST_F(DifferenceTo417, VxenstoredAnswersAsStockDoesApartFromTheIntendedDifferences) {
+TEST_F(DifferenceTo417, VxenstoredMatchesStock) {
   const RunResult result = expect_no_difference({stock_c(), vxenstored(), true}, seed(), steps());
   if (result.difference || steps() < kSteps) return;
   expect_met(result, kMustOccur);
   EXPECT_GT(result.events, 5000U);
 }
 
-// What a run with guests must have seen besides.
+// Additional outcomes that a run with guests must produce.
 constexpr std::array<const char*, 34> kGuestsMustMeet = {"(create) OK",
                                                          "(shutdown) OK",
                                                          "(resume) OK",
@@ -175,7 +177,7 @@ TEST_F(DifferentialTest, TwoStockDaemonsWithGuestsShowNoDifference) {
                        Mix::kGuests);
 }
 
-TEST_F(DifferenceTo417, VxenstoredWithGuestsAnswersAsStockDoesApartFromTheIntendedDifferences) {
+TEST_F(DifferenceTo417, VxenstoredMatchesStockWithGuests) {
   const RunResult result = expect_no_difference(
       {stock_c_on_machine(), vxenstored_on_machine(), true}, seed(), steps(), Mix::kGuests);
   if (result.difference || steps() < kSteps) return;
@@ -191,7 +193,7 @@ TEST_F(DifferentialTest, G1_TwoStockDaemonsWithSmallQuotasShowNoDifference) {
                        kStockSteps, Mix::kLimited);
 }
 
-TEST_F(DifferenceTo417, G1_VxenstoredWithSmallQuotasAnswersAsStockDoesApartFromTheIntended) {
+TEST_F(DifferenceTo417, G1_VxenstoredMatchesStockWithSmallQuotas) {
   const RunResult result =
       expect_no_difference({stock_c_with_small_quotas(), vxenstored_with_small_quotas(), true},
                            seed(), steps(kLimitedSteps), Mix::kLimited);
@@ -199,8 +201,8 @@ TEST_F(DifferenceTo417, G1_VxenstoredWithSmallQuotasAnswersAsStockDoesApartFromT
   expect_met(result, kLimitedMustMeet);
 }
 
-// The test can fail where domains die, too.
-TEST_F(DifferentialTest, F9_ADaemonThatKeepsTheNodesOfTheDeadIsToldApartByAShortTranscript) {
+// Checks that the harness detects differences in domain destruction.
+TEST_F(DifferentialTest, F9_DetectsKeepOrphansWithShortTranscript) {
   const Pairing pairing{stock_c_on_machine(), stock_c_keeping_orphans_on_machine(), false};
   const RunResult result = run_random(pairing, seed(), 5000, Mix::kGuests);
   ASSERT_TRUE(result.difference);
@@ -212,9 +214,9 @@ TEST_F(DifferentialTest, F9_ADaemonThatKeepsTheNodesOfTheDeadIsToldApartByAShort
   EXPECT_TRUE(dies) << text;
 }
 
-// The test can fail: oxenstored differs from C in creation order, errors and
-// events, and the harness must say so with few steps.
-TEST_F(DifferentialTest, OxenstoredIsToldApartByAShortTranscript) {
+// Checks that the harness detects differences and shrinks them to a few steps. oxenstored differs
+// from C xenstored in directory order, errors and events.
+TEST_F(DifferentialTest, DetectsOxenstoredWithShortTranscript) {
   const Pairing pairing{stock_c(), stock_ocaml(), false};
   const RunResult result = run_random(pairing, seed(), 2000);
   ASSERT_TRUE(result.difference);
@@ -242,15 +244,15 @@ void expect_as_model(const StartServer& start, Overlap overlap, size_t count) {
   FAIL() << "VXS_DIFF_SEED=" << seed() << "\n" << last.transcript << last.failure;
 }
 
-TEST_F(DifferentialTest, StockDoesAsTheModelSaysWhereTransactionsDoNotOverlap) {
+TEST_F(DifferentialTest, StockMatchesModelWithoutOverlappingTransactions) {
   expect_as_model(stock_c(), Overlap::kNever, std::min<size_t>(steps(), 5'000));
 }
 
-TEST_F(DifferentialTest, E4_VxenstoredDecidesOverlappingTransactionsAsTheModelSays) {
+TEST_F(DifferentialTest, E4_VxenstoredMatchesModelWithOverlappingTransactions) {
   expect_as_model(vxenstored(), Overlap::kAlways, steps(5'000));
 }
 
-TEST(IntendedDifferences, AreAtMostFortyAndEachNamesAnItem) {
+TEST(IntendedDifferences, TableIsBoundedAndEntriesAreUniqueAndCiteItems) {
   const auto entries = intended_differences();
   EXPECT_LE(entries.size(), kMostIntended);
   std::set<std::string_view> texts;

@@ -121,7 +121,7 @@ bool Discipline::admits(const Step& step) const {
   }
   if (step.slot == kBogusTransaction) return true;
   const auto path = path_of(step);
-  if (!path) return true;  // refused before anything is touched
+  if (!path) return true;  // The path is rejected before any node is accessed.
   if (step.kind == Kind::kListAll || reads(step.type)) return admits_read(step, *path);
   return !writes(step.type) || admits_write(step, *path);
 }
@@ -176,7 +176,7 @@ void Discipline::ran(const Step& step, bool succeeded) {
   const auto region = region_of(*path);
   if (!region) return;
   if (step.type == support::kRm && *path == *region) missing_.emplace(*region);
-  // Only a plain MKDIR of the root itself is sure to succeed.
+  // Only a well-formed MKDIR of the region root guarantees that the root exists again.
   if (step.type == support::kMkdir && step.payload == std::string(*region) + '\0' && succeeded) {
     missing_.erase(std::string(*region));
   }

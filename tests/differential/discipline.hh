@@ -1,14 +1,19 @@
-// The rules that keep transactions comparable.
+// Restricts a run to steps for which both daemons must behave identically.
 //
-// 4.17 decides by generations and copies nodes lazily (E1, E2); vxenstored takes a snapshot and
-// replays (docs/architecture.md, "Transactions"). The two give the same answers exactly when
-// nothing a transaction touches is changed from outside while it is open. So the tree below / is
-// divided into regions; an open transaction owns one, is confined to it, and nobody else writes
-// there. A domain's coming and going, and a new target, change what was known of domains, and its
-// death removes nodes anywhere: only while no transaction is open. 4.17 keeps a dead domain, its
-// page and its watches as long as a domain has it as target: a target goes only after or together
-// with what has it, and nothing is its own target by a detour. Whatever no region covers (/, /tool,
-// special names, a region's own existence) changes only while no transaction is open.
+// C xenstored 4.17 copies nodes lazily and detects conflicts by generation (E1, E2). vxenstored
+// takes a snapshot and replays the requests (docs/explanation/architecture.md, "Transactions").
+// Their replies agree as long as no node accessed by an open transaction is changed from outside
+// it. The filter therefore enforces these rules:
+//
+// - The tree is divided into regions. An open transaction is confined to one region and has
+//   exclusive write access to it.
+// - Everything outside the regions (/, /tool, special nodes and the existence of the region roots)
+//   changes only while no transaction is open.
+// - Domains are created, destroyed, released and given a target only while no transaction is open,
+//   because these operations change domain records and may remove nodes anywhere.
+// - 4.17 retains a dead domain, with its ring page and watches, while another domain targets it. A
+//   target is therefore destroyed only after, or together with, the domains that target it, and
+//   targets never form a cycle.
 #pragma once
 
 #include <array>
@@ -22,53 +27,56 @@
 
 namespace vxs::differential {
 
-// Top-level names that are regions.
+// The root paths of the regions.
 constexpr std::array<std::string_view, 6> kRegions = {"/r0", "/r1", "/r2", "/r3", "/r4", "/local"};
 
-// The region an absolute path lies in, nothing for the common rest.
+// Returns the region that contains `absolute_path`, or nullopt if it is outside all regions.
 std::optional<std::string_view> region_of(std::string_view absolute_path);
 
-// What the machine says of the guests before a step.
+// The state of the guests before a step, as reported by the fake hypervisor. Indexed by client.
 struct World {
-  std::array<bool, kClients> reachable{};  // sockets always; a guest while its port is connected
-  std::array<bool, kClients> exists{};     // guests' domains
-  std::array<bool, kClients> suspended{};  // shut down with the reason "suspend"
+  // True for sockets, and for guests whose event channel is bound.
+  std::array<bool, kClients> reachable{};
+  std::array<bool, kClients> exists{};     // The guest's domain exists.
+  std::array<bool, kClients> suspended{};  // The domain is shut down with reason "suspend".
 };
 
+// Tracks the open transactions and domains of a run, and decides which steps may be executed.
 class Discipline {
  public:
-  // Whether both daemons must answer this step alike. Pure.
+  // Returns true if both daemons must handle `step` identically in the current state.
   [[nodiscard]] bool admits(const Step& step) const;
 
-  // Takes note of an admitted step that was run, and whether it was answered without error.
+  // Records an executed step. `succeeded` is false if the reply was an error.
   void ran(const Step& step, bool succeeded);
-  // Takes note of what is true now.
+  // Updates the guest state. Must be called before the first step and after each step.
   void look(const World& world);
 
   [[nodiscard]] const World& world() const { return world_; }
 
   [[nodiscard]] bool is_open(unsigned client, int slot) const;
-  // The region of an open transaction.
+  // Returns the region owned by a transaction, which must be open.
   [[nodiscard]] const std::string& region(unsigned client, int slot) const;
   [[nodiscard]] bool locked(std::string_view region) const;
   [[nodiscard]] unsigned open_count() const;
-  // Whether the region's root may have been removed.
+  // Returns true if the region's root node may have been removed.
   [[nodiscard]] bool missing(std::string_view region) const { return missing_.contains(region); }
 
  private:
   [[nodiscard]] bool admits_machine(const Step& step) const;
   [[nodiscard]] bool admits_target(const Step& step) const;
-  // Whether a domain outside the step has one of its domids as target.
+  // Returns true if one of the step's domains is the target of a domain that is not in the step.
   [[nodiscard]] bool is_target(const Step& step) const;
   [[nodiscard]] bool admits_write(const Step& step, const std::string& path) const;
   [[nodiscard]] bool admits_read(const Step& step, const std::string& path) const;
   void close_all(unsigned client);
 
   World world_;
-  // All a guest ever had as target: 4.17 keeps the former ones too.
+  // Every target that each guest has had. 4.17 retains previous targets as well.
   std::array<std::set<uint32_t>, kClients> targets_;
-  // Guests that suspended and have kept their channel. After a cancelled suspend 4.17 resets the
-  // ring at INTRODUCE and vxenstored does not (F3), which no repair could reconcile.
+  // Guests that suspended and kept their event channel. After a cancelled suspend, 4.17 resets the
+  // ring on INTRODUCE and vxenstored does not (F3). The harness cannot resynchronise the daemons
+  // after that.
   std::array<bool, kClients> suspended_{};
   std::array<std::array<std::optional<std::string>, kSlots>, kClients> open_;
   std::set<std::string, std::less<>> missing_{kRegions.begin(), kRegions.end()};

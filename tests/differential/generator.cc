@@ -18,7 +18,7 @@ constexpr std::array<const char*, 7> kNames = {"a", "b", "c", "dd", "x-1", "y_2"
 constexpr std::array<const char*, 5> kTokens = {"t", "u", "", "two words", "TOK|ffff|01"};
 constexpr std::array<const char*, 2> kSpecial = {"@introduceDomain", "@releaseDomain"};
 constexpr unsigned kPhaseLength = 300;
-// Where oxenstored finds a ring; C takes any frame (A22).
+// The ring's frame number. oxenstored maps it; C xenstored ignores it (A22).
 const std::string kFrame = std::to_string(fakexen::kStoreGfn);
 constexpr size_t kRememberedWatches = 40;
 
@@ -57,7 +57,8 @@ constexpr Weight kWeights[] = {{support::kWrite, 200},
                                {65535, 1},
                                {0xFFFFFFFF, 1}};
 
-// Besides those, for the sockets of a run with guests: 4.17 knows of no domain without them.
+// Extra toolstack requests for sockets in a run with guests. 4.17 does not serve a guest until it
+// has been introduced.
 constexpr Weight kToolstack[] = {{support::kIntroduce, 25},
                                  {support::kRelease, 10},
                                  {support::kResume, 10},
@@ -77,28 +78,29 @@ uint32_t draw(std::span<const Weight> weights, std::mt19937_64& random) {
 
 constexpr size_t kLargestPayload = 4096;
 
-// 4.17 dies of permissions of a special node that does not exist, likewise.
+// 4.17 crashes on GET_PERMS or SET_PERMS for a nonexistent special node.
 bool kills_stock(const Step& step) {
   const std::string_view path = first_argument(step.payload);
   return (step.type == support::kGetPerms || step.type == support::kSetPerms) &&
          path.starts_with('@') && path != "@releaseDomain" && path != "@introduceDomain";
 }
 
-// 4.17 removes the whole tree when the domain dies that owns its root (here it goes to dom0).
+// When the domain that owns the root node is destroyed, 4.17 removes the whole tree. vxenstored
+// reassigns the root to dom0.
 bool endangers_root(const Step& step) {
   const std::string_view path = first_argument(step.payload);
   return step.type == support::kSetPerms && path == "/" && step.payload.size() > 4 &&
          step.payload.compare(3, 2, "0\0"s) != 0;
 }
 
-// Between the limits of C5 only one side would create the node.
+// For path lengths between the two daemons' limits (C5), only one daemon would create the node.
 bool grows_one_side(const Step& step) {
   return (step.type == support::kWrite || step.type == support::kMkdir) &&
          first_argument(step.payload).size() > 2048 && first_argument(step.payload).size() <= 3072;
 }
 
-// 4.17 dies of a malformed argument form in these (an errno of 0 is taken for
-// an answer given); vxenstored's own tests cover them.
+// For the excluded types, a malformed payload crashes 4.17, which interprets errno 0 as "reply
+// already sent". vxenstored's conformance tests cover these cases.
 bool may_be_mangled(uint32_t type) {
   return type != support::kRead && type != support::kDirectory && type != support::kGetPerms &&
          type != support::kMkdir && type != support::kRm;
@@ -107,7 +109,7 @@ bool may_be_mangled(uint32_t type) {
 }  // namespace
 
 unsigned Generator::below(unsigned bound) {
-  // Not uniform_int_distribution: a seed must mean the same everywhere.
+  // Avoid uniform_int_distribution, whose output differs between standard libraries.
   return static_cast<unsigned>(random_() % bound);
 }
 
@@ -184,7 +186,7 @@ Step Generator::machine_step(const Discipline& discipline) {
 }
 
 std::string Generator::long_path() {
-  // Around the limits of C5: 2048 (4.17) and 3072 for the whole path.
+  // Choose a length close to one of the limits in C5: 2048 (4.17) or 3072 (the absolute path).
   constexpr std::array<unsigned, 3> kLengths = {2048, 2048, 3072};
   const unsigned around = pick(kLengths);
   const unsigned length = around + below(7) - 3;
@@ -234,7 +236,7 @@ std::string Generator::path(const std::string& region, unsigned client) {
   if (kind < 9) return long_path();
   std::string path;
   if (region == "/local" && once_in(2)) {
-    path = pick(kNames);  // relative (C4)
+    path = pick(kNames);  // A relative path (C4).
   } else if (region == "/local") {
     const uint32_t other = mix_ == Mix::kSockets ? (once_in(4) ? 7 : 0) : below(kGuests + 1);
     path = "/local/domain/" +
@@ -244,7 +246,7 @@ std::string Generator::path(const std::string& region, unsigned client) {
   }
   const unsigned depth = below(4);
   for (unsigned i = 0; i < depth; ++i) path += "/"s + pick(kNames);
-  // Long siblings make listings larger than one reply.
+  // Long child names produce listings that do not fit into one reply.
   if (region == "/r4" && once_in(3))
     path = "/r4/" + std::string(240, 'L') + std::to_string(below(40));
   return path;
@@ -267,7 +269,7 @@ std::string Generator::permissions() {
   for (unsigned i = 0; i < count; ++i) {
     if (once_in(30)) {
       list += pick(kWrong);
-    } else {  // one after the other: the same steps of one seed whatever the compiler
+    } else {  // Use separate statements so that the order of random draws is compiler-independent.
       const unsigned domid = once_in(2) ? 0 : below(mix_ == Mix::kSockets ? 12 : 7);
       list += pick(kLetters);
       list += std::to_string(domid);
@@ -278,7 +280,7 @@ std::string Generator::permissions() {
 }
 
 std::string Generator::token(const std::string& path) {
-  // So long that events for deeper paths exceed a message and are dropped (B9).
+  // Occasionally use a token so long that events for deeper paths are oversized and dropped (B9).
   if (path.size() < 20 && once_in(100)) return std::string(3800 + below(250), 'T');
   return pick(kTokens);
 }
@@ -287,7 +289,8 @@ std::string Generator::domid() {
   constexpr std::array<const char*, 14> kDomids = {"0",     "1",     "7",     "007",        "32751",
                                                    "32752", "65535", "65536", "4294967296", "",
                                                    "x",     "1x",    "-1",    " 1"};
-  // What atoi makes a domid of junk only one side does, and a guest would come or go.
+  // Use only valid domids when there are guests. 4.17 parses invalid ones with atoi(), and might
+  // introduce or release a guest that vxenstored does not.
   if (mix_ != Mix::kSockets) return std::to_string(1 + below(kGuests + 1));
   return once_in(2) ? std::to_string(below(9)) : std::string(pick(kDomids));
 }
@@ -327,7 +330,7 @@ std::string Generator::payload_for(uint32_t type, const std::string& path) {
     case support::kDirectoryPart:
       return zstrings({path, std::to_string(below(30))});
     case support::kWatch: {
-      // Often high up, where much happens below.
+      // Prefer paths near the root, which match many changes.
       std::string where = once_in(6) ? "/" : once_in(3) ? std::string(pick(kRegions)) : path;
       if (mix_ != Mix::kSockets && once_in(8)) where = pick(kSpecial);
       std::string watch = zstrings({where, token(where)});
@@ -404,14 +407,14 @@ Step Generator::request(const Discipline& discipline) {
   }
   const bool toolstack = mix_ != Mix::kSockets && !is_guest(step.client) && once_in(10);
   step.type = draw(toolstack ? std::span<const Weight>(kToolstack) : kWeights, random_);
-  // Without a transaction a START has no slot to remember it in.
+  // A raw TRANSACTION_START has no slot to store a new ID in, so make sure that it fails.
   const bool start = step.type == support::kTransactionStart;
   const bool end = step.type == support::kTransactionEnd;
   if (step.slot == kNoTransaction && (start || (end && once_in(2)))) step.slot = kBogusTransaction;
   std::string where = path(region, step.client);
   const bool lists = step.type == support::kDirectory || step.type == support::kDirectoryPart;
   if (lists && once_in(6)) where = "/r4";
-  // A region that goes too often never grows large.
+  // Rarely remove a region root, so that regions can grow large.
   if (step.type == support::kRm && where == region && !once_in(6)) where += "/a";
   step.payload = payload_for(step.type, where);
   if (step.type == support::kWrite && once_in(12)) step.kind = Kind::kBurst;

@@ -1,4 +1,4 @@
-// Random steps, well-formed enough for 4.17 (which some malformed ones kill).
+// Generates reproducible random steps. Malformed requests that crash C xenstored 4.17 are excluded.
 #pragma once
 
 #include <cstdint>
@@ -12,27 +12,31 @@
 
 namespace vxs::differential {
 
-// Who takes part: sockets only, or also guests on a machine, with a toolstack that creates,
-// introduces, shuts down and destroys them. kLimited is for daemons with small quotas: 4.17 spoils
-// a transaction in which a request failed (E11), so there, and
-// where nodes grow large, guests only read in theirs.
+// Selects the clients and operations of a run.
+// - kSockets: socket clients only.
+// - kGuests: also guests on a fake machine, which a toolstack creates, introduces, shuts down and
+//   destroys.
+// - kSmallQuotas: like kGuests, for daemons with small quotas.
+//
+// 4.17 poisons a transaction in which a request fails (E11). Guest transactions are therefore
+// read-only with kSmallQuotas, and in the region whose nodes grow large.
 enum class Mix { kSockets, kGuests, kLimited };
 
 class Generator {
  public:
   explicit Generator(uint64_t seed, Mix mix = Mix::kSockets) : random_(seed), mix_(mix) {}
 
-  // The steps every run begins with: the regions are made, and with guests opened to them.
+  // Returns the initial steps of a run, which create the regions and grant any guests access.
   [[nodiscard]] std::vector<Step> opening() const;
 
-  // The next step; `discipline` admits it.
+  // Returns a random step that `filter` admits.
   Step next(const Discipline& discipline);
 
  private:
   Step draft(const Discipline& discipline);
   Step request(const Discipline& discipline);
   Step machine_step(const Discipline& discipline);
-  // What a toolstack does with a domain it has made.
+  // Returns the requests that a toolstack sends after creating a domain.
   std::vector<Step> building(uint32_t domid);
   [[nodiscard]] bool spoils(const Step& step) const;
   unsigned client(const Discipline& discipline);
@@ -49,7 +53,7 @@ class Generator {
   std::string introduction();
   std::string control();
 
-  // A number below `bound`; true once in `n`.
+  // random_below() returns a number in [0, bound). one_in() returns true with probability 1/n.
   unsigned below(unsigned bound);
   bool once_in(unsigned n) { return below(n) == 0; }
   template <typename List>
@@ -59,10 +63,10 @@ class Generator {
 
   std::mt19937_64 random_;
   Mix mix_;
-  std::deque<Step> plan_;  // steps that follow from an earlier one
+  std::deque<Step> plan_;  // Queued follow-ups to an earlier step.
   unsigned phase_left_ = 0;
-  unsigned max_open_ = 0;             // transactions open at once in this phase
-  std::vector<std::string> watched_;  // "path\0token\0" of recent WATCHes
+  unsigned max_open_ = 0;             // Limit on open transactions in the current phase.
+  std::vector<std::string> watched_;  // Payloads ("path\0token\0") of recent WATCH requests.
 };
 
 }  // namespace vxs::differential

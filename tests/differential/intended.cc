@@ -30,7 +30,7 @@ bool quiet(const Observation& seen) {
 
 bool both_quiet(const Difference& d) { return quiet(d.reference) && quiet(d.subject); }
 
-// At most the requester's own initial event (B9).
+// Returns true if there are no events other than the initial event of the requester's watch (B9).
 bool quiet_but_initial(const Difference& d) {
   const auto& own = d.subject.events[d.step.client];
   size_t all = 0;
@@ -48,13 +48,13 @@ std::vector<std::string> arguments(const Difference& d) {
   return result;
 }
 
-// Not a decimal number up to 65535.
+// Returns true unless `text` is empty or a decimal number of at most 65535.
 bool bad_number(const std::string& text) {
   const bool digits = text.find_first_not_of("0123456789") == std::string::npos;
   return !digits || std::strtoull(text.c_str(), nullptr, 10) > 65535;
 }
 
-// The empty string counts as 0 for GET_DOMAIN_PATH only (B18).
+// Only GET_DOMAIN_PATH treats the empty string as 0 (B18).
 bool bad_domid(const std::string& text) { return text.empty() || bad_number(text); }
 
 bool first_domid_bad(const Difference& d) {
@@ -111,7 +111,7 @@ bool target_zero(const Difference& d) {
          both_quiet(d);
 }
 
-// What 4.17 says depends on whether the guest may read the root.
+// The error that 4.17 returns depends on whether the guest can read the root node.
 bool refused_in_other_words(const Difference& d) {
   return answered(d, "EINVAL", "EACCES") || answered(d, "ENOENT", "EACCES");
 }
@@ -133,7 +133,7 @@ bool watch_quota(const Difference& d) {
          both_quiet(d);
 }
 
-// Numbers strtol takes and a strict reader does not.
+// Matches numbers that strtol() accepts but a strict parser rejects.
 bool odd_permission_number(const Difference& d) {
   const auto list = arguments(d);
   const bool odd =
@@ -151,7 +151,7 @@ bool unwatch_malformed(const Difference& d) {
          answered(d, "ENOENT", "EINVAL") && both_quiet(d);
 }
 
-// For each client the same events, perhaps in another order.
+// Returns true if each client received the same events from both daemons, in any order.
 bool same_events(const Difference& d) {
   return std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
                     [](auto mine, auto theirs) {
@@ -161,13 +161,13 @@ bool same_events(const Difference& d) {
                     });
 }
 
-// The same replies and, for each client, the same events in another order.
+// Returns true if the observations differ only in the order of each client's events.
 bool only_order_differs(const Difference& d) {
   return replies_agree(d.step, d.reference, d.subject) &&
          d.reference.before_reply == d.subject.before_reply && same_events(d);
 }
 
-// No event for a node stands behind one for an ancestor of it.
+// Returns true if no event for a node follows an event for one of its ancestors.
 bool descendants_first(const std::vector<support::Event>& events) {
   for (size_t i = 0; i < events.size(); ++i) {
     const std::string ancestor = absolute(events[i].path).value_or("") + "/";
@@ -182,7 +182,7 @@ bool kills(const Difference& d) {
   return d.step.kind == Kind::kDestroy || is(d, support::kRelease);
 }
 
-// What is told of domains stands where it stood.
+// Returns true if the special (@) events are identical and at the same positions on both sides.
 bool special_events_agree(const Difference& d) {
   return std::equal(d.reference.events.begin(), d.reference.events.end(), d.subject.events.begin(),
                     [](const auto& mine, const auto& theirs) {
@@ -209,7 +209,8 @@ std::vector<std::string> entries(const Observation& seen) {
   return result;
 }
 
-// The subject's list is the reference's without some guests' entries, the owner's never.
+// Matches if the subject's permission list equals the reference's with some guest entries removed.
+// The owner entry must remain.
 bool entries_of_the_dead(const Difference& d) {
   if (!is(d, support::kGetPerms) || !answered(d, "OK", "OK") || !both_quiet(d)) return false;
   const auto all = entries(d.reference);
@@ -223,7 +224,7 @@ bool entries_of_the_dead(const Difference& d) {
   return found == left.size();
 }
 
-// Taking the entries away is a change of the node.
+// Removing a destroyed domain's permission entries changes the node's generation in vxenstored.
 bool generation_after_death(const Difference& d) {
   Observation subject = d.subject;
   subject.generation = d.reference.generation;
@@ -236,7 +237,7 @@ bool release_order(const Difference& d) {
          same_events(d) && special_events_agree(d);
 }
 
-// Without what lies below something else that is told to the same watch.
+// Returns `events` sorted, omitting any event whose ancestor is reported with the same token.
 std::vector<support::Event> topmost(const std::vector<support::Event>& events) {
   std::vector<support::Event> result;
   std::copy_if(events.begin(), events.end(), std::back_inserter(result), [&](const auto& event) {
@@ -248,7 +249,7 @@ std::vector<support::Event> topmost(const std::vector<support::Event>& events) {
   return result;
 }
 
-// A shutdown not yet told, and a death, seen at one look.
+// Matches when a single domain scan finds both an unreported shutdown and a destroyed domain.
 bool shutdown_and_death(const Difference& d) {
   if (!kills(d) || !replies_agree(d.step, d.reference, d.subject)) return false;
   const auto released = [](const auto& events) {
@@ -262,11 +263,11 @@ bool shutdown_and_death(const Difference& d) {
                     });
 }
 
-// 4.17 ignores further shutdowns until RESUME, and announces one at the next VIRQ after it.
+// 4.17 ignores further shutdowns until RESUME, and then reports one at the next VIRQ.
 bool shutdown_after_resumption(const Difference& d) {
   if (!d.subject.resumed_silently || !replies_agree(d.step, d.reference, d.subject)) return false;
   if (is(d, support::kResume)) {
-    // 4.17 fires one bare event for this shutdown and for others that the same VIRQ reveals.
+    // 4.17 fires one plain event for this shutdown and any others found at the same VIRQ.
     return std::equal(d.reference.events.begin(), d.reference.events.end(),
                       d.subject.events.begin(),
                       [](const auto& x, const auto& y) { return merged(x) == merged(y); });
@@ -279,8 +280,8 @@ bool shutdown_after_resumption(const Difference& d) {
          std::all_of(d.subject.events.begin(), d.subject.events.end(), only_releases);
 }
 
-// Where nodes of one lie below those of another that dies with it, who goes first decides whether
-// they go on their own.
+// If two domains are destroyed together and one owns nodes below the other's, the order of
+// destruction determines whether the inner nodes fire separate events.
 bool order_of_two_deaths(const Difference& d) {
   return d.step.kind == Kind::kDestroy && domids_in(d.step).size() == 2 &&
          replies_agree(d.step, d.reference, d.subject) &&
@@ -300,8 +301,9 @@ bool is_told(const Observation& seen, std::string_view path) {
   });
 }
 
-// One after the other is stored and told, so that a guest is told of a node by what the parent
-// admitted then, though the same commit changes that. Told by us alone: only where it does.
+// 4.17 applies a commit and fires its events node by node. It therefore filters a guest's events by
+// the parent's permissions at that point, even if the same commit changes them later. An event that
+// only vxenstored sends is accepted only if the commit also changed the parent.
 bool commit_asks_a_parent_of_its_middle(const Difference& d) {
   if (d.step.kind != Kind::kEnd || !replies_agree(d.step, d.reference, d.subject)) return false;
   for (unsigned client = 0; client < d.reference.events.size(); ++client) {
@@ -355,14 +357,14 @@ bool control_quota_of_junk(const Difference& d) {
          answered(d, "OK", "EINVAL") && both_quiet(d);
 }
 
-// Takes back a watch that only the subject accepted.
+// Removes a watch that only the subject accepted.
 void unwatch(Lockstep& pair, const Difference& d) {
   if (!is(d, support::kWatch) || d.subject.reply.is_error()) return;
   const auto list = arguments(d);
   pair.subject().quietly(d.step, support::kUnwatch, zstrings({list[0], list[1]}));
 }
 
-// Gives the node the same permissions on both sides.
+// Sets identical permissions on the node in both daemons.
 void set_same_permissions(Lockstep& pair, const Difference& d) {
   if (d.reference.reply.is_error()) return;
   const std::string owner = is_guest(d.step.client) ? std::to_string(domid_of(d.step.client)) : "0";
@@ -372,50 +374,62 @@ void set_same_permissions(Lockstep& pair, const Difference& d) {
 }
 
 constexpr std::array<Intended, 28> kIntended{{
-    {"B9", "WATCH with a depth: EINVAL; accepted, sockets have feature 4", depth_watch, unwatch},
-    {"C5", "a path of 2049 to 3072 bytes: EINVAL; allowed to the privileged", long_path, unwatch},
-    {"B18", "GET_DOMAIN_PATH of no domid: what atoi makes of it; EINVAL", domain_path_of_junk,
+    {"B9", "WATCH with a depth: 4.17 returns EINVAL; vxenstored accepts it (feature 4)",
+     depth_watch, unwatch},
+    {"C5", "path of 2049 to 3072 bytes: 4.17 returns EINVAL; vxenstored allows it for dom0",
+     long_path, unwatch},
+    {"B18", "GET_DOMAIN_PATH with invalid domid: 4.17 uses atoi(); vxenstored returns EINVAL",
+     domain_path_of_junk, nullptr},
+    {"L18", "query or release with invalid domid: 4.17 uses atoi(); vxenstored returns EINVAL",
+     query_of_junk, nullptr},
+    {"B16", "SET_TARGET with invalid domid: 4.17 uses atoi(); vxenstored returns EINVAL",
+     target_junk, nullptr},
+    {"B14", "INTRODUCE with invalid domid: 4.17 assumes dom0; vxenstored returns EINVAL",
+     introduce_junk, nullptr},
+    {"F5", "INTRODUCE of dom0: 4.17 rebinds the ring; vxenstored returns EINVAL", introduce_zero,
      nullptr},
-    {"L18", "a query or release of no domid: what atoi makes of it; EINVAL", query_of_junk,
+    {"B16", "SET_TARGET of dom0 to itself: 4.17 accepts it; vxenstored returns EINVAL (B15)",
+     target_zero, nullptr},
+    {"B7", "GET_PERMS on a special node: 4.17 returns EINVAL; vxenstored supports it",
+     special_permissions_read, nullptr},
+    {"L20", "WATCH over quota: 4.17 returns E2BIG; vxenstored returns ENOSPC", watch_quota,
      nullptr},
-    {"B16", "SET_TARGET with no domid: what atoi makes of it; EINVAL", target_junk, nullptr},
-    {"B14", "INTRODUCE of no domid: taken for domain 0; EINVAL", introduce_junk, nullptr},
-    {"F5", "INTRODUCE of domain 0: rebinds its ring; refused with EINVAL", introduce_zero, nullptr},
-    {"B16", "SET_TARGET of domain 0 to itself: OK; EINVAL, as B15 has it", target_zero, nullptr},
-    {"B7", "GET_PERMS of a special node: EINVAL; as of any other", special_permissions_read,
-     nullptr},
-    {"L20", "WATCH over the quota: E2BIG; ENOSPC", watch_quota, nullptr},
-    {"B8", "SET_PERMS of a special node by a guest: EINVAL or ENOENT; EACCES",
+    {"B8", "guest SET_PERMS on a special node: 4.17 returns EINVAL or ENOENT; vxenstored EACCES",
      special_permissions_refused, nullptr},
-    {"B8", "permission numbers with sign, space, octal zero, over 65535: taken; EINVAL",
+    {"B8", "signed, padded, octal or out-of-range domid in permissions: only 4.17 accepts it",
      odd_permission_number, set_same_permissions},
-    {"B10", "UNWATCH of a malformed or overlong path: ENOENT; EINVAL", unwatch_malformed, nullptr},
-    {"D11", "events of a commit: by first access, reads too; by first change", commit_order,
-     nullptr},
-    {"D8", "events of a commit: as the parent was in its middle; as it is at its end",
+    {"B10", "UNWATCH of an invalid path: 4.17 returns ENOENT; vxenstored returns EINVAL",
+     unwatch_malformed, nullptr},
+    {"D11", "commit events: 4.17 orders by first access (even a read); vxenstored by first change",
+     commit_order, nullptr},
+    {"D8", "commit events: 4.17 checks parent permissions mid-commit; vxenstored at the end",
      commit_asks_a_parent_of_its_middle, nullptr},
-    {"D5", "events of a removed subtree: siblings as created; siblings in any order", sibling_order,
-     nullptr},
-    {"F9", "events of a dead domain's nodes: as the tree was made; in any order", order_of_death,
-     nullptr},
-    {"F9", "two deaths at one moment: the longest introduced first; in any order",
+    {"D5", "RM events: 4.17 fires siblings in creation order; vxenstored in any order",
+     sibling_order, nullptr},
+    {"F9", "domain cleanup events: 4.17 fires in creation order; vxenstored in any order",
+     order_of_death, nullptr},
+    {"F9", "two domains destroyed together: 4.17 uses introduction order; vxenstored any order",
      order_of_two_deaths, nullptr},
-    {"D18", "a shutdown and a death seen at one look: one @releaseDomain; one each",
+    {"D18", "shutdown and destruction in one scan: 4.17 fires one @releaseDomain; vxenstored two",
      shutdown_and_death, nullptr},
-    {"F13", "a shutdown after a resumption without RESUME: no @releaseDomain; one",
+    {"F13", "second shutdown without RESUME: only vxenstored fires @releaseDomain",
      shutdown_after_resumption, nullptr},
-    {"C16", "permission entries of the dead: shown, without effect; gone", entries_of_the_dead,
-     nullptr},
-    {"C16", "generation of a node with entries of the dead: the same; another",
+    {"C16", "permissions of destroyed domains: 4.17 lists but ignores them; vxenstored drops them",
+     entries_of_the_dead, nullptr},
+    {"C16", "node with permissions of a destroyed domain: only vxenstored changes its generation",
      generation_after_death, nullptr},
-    {"B0.9", "RELEASE: its events before or after the reply; before it", release_order, nullptr},
-    {"B19", "GET_FEATURE and SET_FEATURE: ENOSYS; known", feature_message, nullptr},
-    {"B21", "GET_QUOTA and SET_QUOTA: ENOSYS; known", quota_message, nullptr},
-    {"H2", "CONTROL help and quota list other commands and quotas", control_text, nullptr},
-    {"H2", "CONTROL quota of no domid: what atoi makes of it; EINVAL", control_quota_of_junk,
+    {"B0.9", "RELEASE events: 4.17 sends them before or after the reply; vxenstored before",
+     release_order, nullptr},
+    {"B19", "GET_FEATURE and SET_FEATURE: 4.17 returns ENOSYS; vxenstored supports them",
+     feature_message, nullptr},
+    {"B21", "GET_QUOTA and SET_QUOTA: 4.17 returns ENOSYS; vxenstored supports them", quota_message,
      nullptr},
-    {"H2", "CONTROL log without argument: EINVAL; lists the switches", control_log_listing,
+    {"H2", "CONTROL help and quota: the daemons list different commands and quotas", control_text,
      nullptr},
+    {"H2", "CONTROL quota with invalid domid: 4.17 uses atoi(); vxenstored returns EINVAL",
+     control_quota_of_junk, nullptr},
+    {"H2", "CONTROL log without arguments: 4.17 returns EINVAL; vxenstored lists the switches",
+     control_log_listing, nullptr},
 }};
 
 }  // namespace

@@ -1,4 +1,4 @@
-// The intended differences between 4.17's C xenstored and vxenstored, as data.
+// The table of intended differences between C xenstored 4.17 and vxenstored.
 #pragma once
 
 #include <span>
@@ -9,10 +9,10 @@
 namespace vxs::differential {
 
 struct Intended {
-  std::string_view item;  // of the conformance list
-  std::string_view what;  // 4.17's behaviour, then ours
+  std::string_view item;  // The ID of the conformance item.
+  std::string_view what;  // 4.17's behaviour, followed by that of vxenstored.
   bool (*applies)(const Difference&);
-  // Brings both sides to the same state again; null when the step left none.
+  // Resynchronises the two daemons. Null if the difference does not affect their state.
   void (*repair)(Lockstep&, const Difference&);
 };
 
@@ -20,7 +20,8 @@ constexpr size_t kMostIntended = 40;
 
 std::span<const Intended> intended_differences();
 
-// The entry that explains a difference, null if none does.
+// Returns the first entry that matches `difference`, or null if the difference is unexpected. A
+// broken connection never matches.
 const Intended* explain(const Difference& difference);
 
 }  // namespace vxs::differential

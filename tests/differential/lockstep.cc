@@ -50,7 +50,7 @@ std::string reachable_text(const Observation& seen) {
   return text.empty() ? "" : "\n      connected guests:" + text;
 }
 
-// An error's name, or "OK": enough to recognise a difference by.
+// Returns the error name, "OK" or "broken", for use in a difference's signature.
 std::string kind_of_reply(const Observation& seen) {
   if (!seen.broken.empty()) return "broken";
   return seen.reply.is_error() ? seen.reply.error() : "OK";
@@ -99,9 +99,10 @@ uint32_t Side::transaction_id(const Step& step) const {
 void Side::settle(const std::vector<uint32_t>& gone) {
   support::FakeMachine& machine = *server_->machine();
   for (const uint32_t domid : gone) {
-    if (!machine.gone(domid, kSettle)) throw WireError("a dead domain's page stays mapped");
+    if (!machine.gone(domid, kSettle))
+      throw WireError("the ring of a destroyed domain is still mapped");
   }
-  if (!machine.heard(kSettle)) throw WireError("VIRQ_DOM_EXC is not looked at");
+  if (!machine.heard(kSettle)) throw WireError("VIRQ_DOM_EXC was not handled");
 }
 
 void Side::run_machine(const Step& step) {
@@ -156,7 +157,7 @@ void Side::send(const Step& step) {
     case Kind::kReconnect:
       clients_[step.client].reset();
       clients_[step.client] = std::make_unique<support::WireClient>(server_->socket_path());
-      // Only when it is served has the daemon seen the old one go.
+      // A reply on the new connection shows that the daemon has noticed the disconnection.
       return clients_[step.client]->send({support::kGetDomainPath, kRequestId, 0, zstrings({"0"})});
     default:
       return;
@@ -172,7 +173,7 @@ void Side::receive(const Step& step, Observation& seen) {
   seen.events[step.client] = client.take_events();
   seen.before_reply = seen.events[step.client].size();
   if (seen.reply.req_id != kRequestId || seen.reply.tx_id != transaction_id(step)) {
-    throw WireError("reply with the ids of another request");
+    throw WireError("reply IDs do not match the request");
   }
   if (step.kind == Kind::kBurst) receive_burst(step, seen);
   seen.reply.req_id = seen.reply.tx_id = 0;
@@ -182,7 +183,8 @@ void Side::receive(const Step& step, Observation& seen) {
   if (step.kind == Kind::kRequest && step.type == support::kIntroduce) meet(step);
   if (step.kind == Kind::kRequest && step.type == support::kRelease) ++deaths_;
   if (step.kind == Kind::kRequest && step.type == support::kResume && seen.resumed_silently) {
-    // If the domain has shut down again, vxenstored has announced it; 4.17 needs another VIRQ.
+    // If the domain has shut down again, vxenstored has already reported it, but 4.17 needs another
+    // VIRQ.
     resumed_silently_[guest_of(domids.front())] = false;
     server_->machine()->raise_domain_exception();
     settle({});
@@ -191,12 +193,12 @@ void Side::receive(const Step& step, Observation& seen) {
   if (step.kind == Kind::kListAll) receive_list(step, seen);
 }
 
-// An introduced guest begins on a fresh ring.
+// Resets the guest's side of the ring after INTRODUCE.
 void Side::meet(const Step& step) {
   for (const uint32_t domid : domids_in(step)) {
     auto* guest = dynamic_cast<support::FakeGuest*>(clients_[guest_of(domid)].get());
     if (guest != nullptr) guest->start_over();
-    return;  // the other arguments are no domids
+    return;  // Only the first argument is a domid.
   }
 }
 
@@ -213,9 +215,9 @@ void Side::note_generation(const Step& step, Observation& seen) {
   const std::string generation = seen.reply.payload.substr(0, end);
   seen.reply.payload.erase(0, end + 1);
   if (generation.find_first_not_of("0123456789") != std::string::npos || generation.empty()) {
-    throw WireError("DIRECTORY_PART with the generation " + in_quotes(generation));
+    throw WireError("DIRECTORY_PART with invalid generation " + in_quotes(generation));
   }
-  // What a transaction's own copy carries is each daemon's affair.
+  // Generations inside a transaction are implementation-defined, so they are not compared.
   if (step.slot != kNoTransaction) return;
   const auto path = path_of(step);
   const Look now{.generation = generation, .deaths = deaths_};
@@ -228,7 +230,7 @@ void Side::note_generation(const Step& step, Observation& seen) {
 void Side::receive_burst(const Step& step, Observation& seen) {
   support::FrameClient& client = *clients_[step.client];
   for (unsigned i = 1; i < kBurstLength; ++i) {
-    if (client.reply() != seen.reply) throw WireError("unlike replies to like requests");
+    if (client.reply() != seen.reply) throw WireError("identical requests got different replies");
   }
   const auto more = client.take_events();
   seen.events[step.client].insert(seen.events[step.client].end(), more.begin(), more.end());
@@ -242,7 +244,7 @@ void Side::receive_list(const Step& step, Observation& seen) {
                  zstrings({step.payload, std::to_string(names.size())})});
     seen.reply = client.reply();
     const size_t end = seen.reply.payload.find('\0');
-    if (seen.reply.is_error() || end == std::string::npos) throw WireError("a part is missing");
+    if (seen.reply.is_error() || end == std::string::npos) throw WireError("incomplete listing");
     seen.reply.payload.erase(0, end + 1);
     names += seen.reply.payload;
   }
@@ -294,7 +296,7 @@ bool replies_agree(const Step& step, const Observation& a, const Observation& b)
 
 bool events_agree(const Step& step, const Observation& a, const Observation& b) {
   if (step.kind == Kind::kBurst) {
-    // How many merge depends on how fast the reader is.
+    // The number of coalesced events depends on timing.
     return std::equal(a.events.begin(), a.events.end(), b.events.begin(),
                       [](const auto& x, const auto& y) { return merged(x) == merged(y); });
   }
@@ -303,7 +305,7 @@ bool events_agree(const Step& step, const Observation& a, const Observation& b) 
 
 std::string Difference::signature() const {
   const bool events_only = replies_agree(step, reference, subject);
-  return name_of(step) + ": " + kind_of_reply(reference) + " against " + kind_of_reply(subject) +
+  return name_of(step) + ": " + kind_of_reply(reference) + " vs " + kind_of_reply(subject) +
          (events_only ? ", events differ" : "");
 }
 
@@ -323,7 +325,7 @@ std::optional<Difference> Lockstep::run(const Step& step) {
     try {
       action(side);
     } catch (const std::runtime_error& error) {
-      seen.broken = std::string("broken: ") + error.what() + "; it printed: " + side.output();
+      seen.broken = std::string("broken: ") + error.what() + "; daemon output: " + side.output();
     }
   };
   const auto both = [&](auto&& action) {
@@ -336,7 +338,7 @@ std::optional<Difference> Lockstep::run(const Step& step) {
   both([&](Side& side, Observation&) { side.drain_send(); });
   both([&](Side& side, Observation& seen) { side.drain_receive(seen); });
   last_ = difference.reference;
-  // A reference that died is never agreement, even if the subject died too.
+  // A failure of the reference counts as a difference even if the subject failed too.
   const bool agree = difference.reference.broken.empty() &&
                      replies_agree(step, difference.reference, difference.subject) &&
                      events_agree(step, difference.reference, difference.subject);

@@ -1,4 +1,5 @@
-// Two daemons that are asked the same, and what they answered.
+// Executes each step on two daemons, the reference and the subject (the daemon under test), and
+// compares their replies and watch events. Not thread-safe.
 #pragma once
 
 #include <array>
@@ -16,53 +17,55 @@
 
 namespace vxs::differential {
 
-// A running daemon; it ends with the object.
+// A running daemon. The destructor terminates it.
 class Server {
  public:
   virtual ~Server() = default;
   [[nodiscard]] virtual std::string socket_path() const = 0;
-  // What it printed, for a report about its death.
+  // Returns the daemon's output, for diagnosing crashes.
   [[nodiscard]] virtual std::string output() const = 0;
-  // The machine its guests live on; null for a run of sockets only.
+  // Returns the fake machine that hosts the guests, or null in a socket-only run.
   [[nodiscard]] virtual support::FakeMachine* machine() { return nullptr; }
 };
 using StartServer = std::function<std::unique_ptr<Server>()>;
 
-// What one step brought about, with everything that two correct daemons may
-// choose freely taken out: transaction ids, generation numbers.
+// The result of one step on one daemon. Values that may differ between correct implementations
+// (transaction IDs and generation numbers) are normalised.
 struct Observation {
-  support::Frame reply;  // req_id and tx_id are 0
-  // A generation in the reply: "first", "same" or "new" against the last one
-  // seen for that path; empty where there is none.
+  support::Frame reply;  // req_id and tx_id are set to 0.
+  // How the reply's generation compares with the previous one for the same path: "first", "same" or
+  // "new". Empty if there is no generation to compare.
   std::string generation;
-  // A guest's entries went (C16) since that last one.
+  // A domain was destroyed or released since the previous generation was read, which may have
+  // removed permission entries (C16).
   bool death_since = false;
-  // The step names a domain that was shut down and then resumed, without a RESUME since (F13).
+  // The step refers to a domain that was shut down and resumed with no RESUME request since (F13).
   bool resumed_silently = false;
-  // Events of each client, those of the requester in front of its reply first.
+  // The watch events received by each client, in order.
   std::array<std::vector<support::Event>, kClients> events;
-  // Whom the daemon is connected to after the step.
+  // The clients that are connected after the step.
   std::array<bool, kClients> reachable{};
-  size_t before_reply = 0;  // how many of the requester's came before its reply
-  // Set when a daemon closed the connection, broke the framing, or kept silent.
+  size_t before_reply = 0;  // Number of events that the requester received before its reply.
+  // An error message if the daemon closed the connection, violated the protocol or timed out.
   std::string broken;
 };
 
-// One daemon with its clients.
+// One daemon and its clients. Methods throw WireError if the daemon misbehaves.
 class Side {
  public:
   explicit Side(const StartServer& start);
 
-  // Sends the step's (first) request.
+  // Sends the first request of `step`, or performs its hypervisor operation.
   void send(const Step& step);
-  // Takes its reply; all of it for kListAll.
+  // Receives the reply. For kListAll, also requests and concatenates the remaining parts.
   void receive(const Step& step, Observation& seen);
-  // Sends, then takes what shows that every client has all its events.
+  // Collects pending events in two phases: drain_send() sends a request with no side effects on
+  // each connection, and drain_receive() gathers the events that precede its reply.
   void drain_send();
   void drain_receive(Observation& seen);
 
-  // One request outside the run, by the client and in the transaction of `step`,
-  // its events dropped.
+  // Executes an extra request using the client and transaction of `step`, and discards the reply
+  // and all events.
   void quietly(const Step& step, uint32_t type, const std::string& payload);
 
   [[nodiscard]] std::string output() const { return server_->output(); }
@@ -70,8 +73,8 @@ class Side {
   [[nodiscard]] World world();
 
  private:
-  // The toolstack's steps: done, and then until the daemon has let go of what died and looked at
-  // who exists.
+  // Performs a hypervisor operation, then waits until the daemon has unmapped destroyed domains and
+  // handled VIRQ_DOM_EXC.
   void run_machine(const Step& step);
   void settle(const std::vector<uint32_t>& gone);
   [[nodiscard]] uint32_t transaction_id(const Step& step) const;
@@ -82,26 +85,26 @@ class Side {
   void meet(const Step& step);
 
   std::unique_ptr<Server> server_;
-  std::vector<std::unique_ptr<support::FrameClient>> clients_;  // null: no such guest
-  std::array<bool, kClients> drained_{};                        // whom drain_send() asked
+  std::vector<std::unique_ptr<support::FrameClient>> clients_;  // Null if the guest does not exist.
+  std::array<bool, kClients> drained_{};  // The clients that drain_send() sent a request on.
   std::array<std::array<uint32_t, kSlots>, kClients> ids_{};
   struct Look {
     std::string generation;
     std::size_t deaths;
   };
-  std::map<std::string, Look, std::less<>> looks_;  // at generations, by path
+  std::map<std::string, Look, std::less<>> looks_;  // The last generation read for each path.
   std::array<bool, kClients> resumed_silently_{};
-  std::size_t deaths_ = 0;  // of guests, and releases
+  std::size_t deaths_ = 0;  // Number of destroy steps and successful RELEASE requests.
 };
 
-// What the reference and the subject made of a step they disagree on.
+// A step on which the reference and the subject disagree, with both observations.
 struct Difference {
   Step step;
   Observation reference;
   Observation subject;
-  // Short form that stays the same while a failing run is being shrunk.
+  // Returns a short summary, used to recognise the same difference while shrinking a run.
   [[nodiscard]] std::string signature() const;
-  // All of it for a person.
+  // Returns a full, human-readable description.
   [[nodiscard]] std::string text() const;
 };
 
@@ -109,13 +112,13 @@ class Lockstep {
  public:
   Lockstep(const StartServer& reference, const StartServer& subject);
 
-  // Runs one step on both; nothing if they agree in every respect.
+  // Executes `step` on both daemons. Returns nullopt if the observations agree.
   std::optional<Difference> run(const Step& step);
 
-  // The reference's observation of the last step, for transcripts.
+  // Returns the reference's observation of the last step.
   [[nodiscard]] const Observation& last() const { return last_; }
 
-  // The reference's.
+  // Returns the guest state on the reference side.
   [[nodiscard]] World world() { return reference_.world(); }
 
   [[nodiscard]] Side& reference() { return reference_; }
@@ -127,12 +130,12 @@ class Lockstep {
   Observation last_;
 };
 
-// Whether replies agree apart from what is free (B6: where a listing is cut
-// depends on the length of the generation).
+// Returns true if the replies are equivalent. DIRECTORY_PART replies may be split at different
+// points, because the split depends on the length of the generation number (B6).
 bool replies_agree(const Step& step, const Observation& a, const Observation& b);
-// Events in order; in a burst as sets (D14).
+// Returns true if the events and their order match. For a burst, duplicates are ignored (D14).
 bool events_agree(const Step& step, const Observation& a, const Observation& b);
-// The events without repetitions of an earlier one (D14).
+// Returns `events` with only the first occurrence of each event (D14).
 std::vector<support::Event> merged(const std::vector<support::Event>& events);
 
 std::string reply_text(const Observation& seen);

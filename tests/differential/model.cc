@@ -43,7 +43,8 @@ bool ModelTree::differs_at(const std::string& path, const ModelTree& other) cons
   return mine->second.value != theirs->second.value || mine->second.perms != theirs->second.perms;
 }
 
-// C10 for a privileged creator: permissions and owner of the nearest ancestor.
+// As for any privileged creator (C10), new nodes inherit the owner and permissions of the nearest
+// existing ancestor.
 void ModelTree::create(const std::string& path) {
   std::vector<std::string> missing;
   std::string ancestor = path;
@@ -125,7 +126,8 @@ ExpectedEvents expected_events(const ModelTransaction& transaction, const ModelT
     const bool below_removed =
         std::any_of(transaction.removed().begin(), transaction.removed().end(),
                     [&](const std::string& root) { return path.starts_with(root + "/"); });
-    // Removed and there again: it may be only the implicit parent of another (D4).
+    // A node that was removed and exists again may have been recreated only as an implicit parent,
+    // which fires no event (D4).
     if (transaction.removed().contains(path) && after.has(path)) continue;
     if (!below_removed && before.differs_at(path, after)) expected.required.insert(path);
   }

@@ -1,5 +1,5 @@
-// What transactions must do, in the simplest form that can be written: trees are copied whole, a
-// commit replays every request (docs/architecture.md, "Transactions").
+// A deliberately simple reference model of transactions. A transaction copies the whole tree, and a
+// commit replays every request (docs/explanation/architecture.md, "Transactions").
 #pragma once
 
 #include <cstdint>
@@ -12,32 +12,32 @@
 
 namespace vxs::differential {
 
-// The store as a privileged client sees it. Well-formed requests of types
-// READ, WRITE, MKDIR, RM, DIRECTORY, GET_PERMS and SET_PERMS only.
+// The store as seen by a privileged client. Supports only well-formed READ, WRITE, MKDIR, RM,
+// DIRECTORY, GET_PERMS and SET_PERMS requests.
 class ModelTree {
  public:
   ModelTree();
 
-  // Applies a request and returns the reply (req_id and tx_id 0).
+  // Executes a request and returns the reply, with req_id and tx_id set to 0.
   support::Frame answer(uint32_t type, const std::string& payload);
 
-  // Whether the last request made the transaction one that wrote: a WRITE, a
-  // MKDIR of a missing node, an RM of an existing one, a SET_PERMS, done.
+  // Returns true if the last request modified the tree: a successful WRITE or SET_PERMS, a MKDIR of
+  // a missing node, or an RM of an existing node.
   [[nodiscard]] bool wrote() const { return wrote_; }
 
-  // Whether existence, value or permissions of a node differ.
+  // Returns true if the node at `path` differs in existence, value or permissions.
   [[nodiscard]] bool differs_at(const std::string& path, const ModelTree& other) const;
 
   [[nodiscard]] bool has(const std::string& path) const { return nodes_.contains(path); }
 
-  // Every node's path in map order.
+  // Returns the paths of all nodes in lexicographical order.
   [[nodiscard]] std::vector<std::string> paths() const;
 
  private:
   struct Node {
     std::string value;
     std::string perms;
-    std::vector<std::string> children;  // in order of creation
+    std::vector<std::string> children;  // In creation order.
   };
 
   void create(const std::string& path);
@@ -48,20 +48,22 @@ class ModelTree {
   bool wrote_ = false;
 };
 
-// A transaction: the tree it saw and what it was told.
+// A transaction, consisting of a private copy of the tree and a log of requests and replies.
 class ModelTransaction {
  public:
   explicit ModelTransaction(const ModelTree& head) : view_(head) {}
 
   support::Frame answer(uint32_t type, const std::string& payload);
 
-  // True and `head` moved on, or false when a replay on `head` would have been
-  // answered differently (EAGAIN).
+  // Replays the requests on `head`. If all replies match the log, updates `head` and returns true.
+  // Otherwise leaves `head` unchanged and returns false (EAGAIN). Read-only transactions always
+  // succeed.
   bool commit(ModelTree& head);
 
-  // After a commit, of its replay: paths named by requests that changed something.
+  // Returns the paths of the requests that modified the tree during the replay. Valid after
+  // commit().
   [[nodiscard]] const std::set<std::string>& named() const { return named_; }
-  // Those of them that an RM removed.
+  // Returns the subset of modified_paths() that was removed by RM.
   [[nodiscard]] const std::set<std::string>& removed() const { return removed_; }
 
  private:
@@ -78,9 +80,9 @@ class ModelTransaction {
   bool wrote_ = false;
 };
 
-// The events a watch on `/m` gets for a commit that moved the head from
-// `before` to `after`: which must come and which may (D4, D5, D11, D13). Every
-// node that changed must show, by itself or by the removal of an ancestor.
+// The required and allowed event paths for a watch on `/m` when a commit changes the tree from
+// `before` to `after` (D4, D5, D11, D13). Each changed node must be reported, either directly or
+// through the removal of an ancestor.
 struct ExpectedEvents {
   std::set<std::string> required;
   std::set<std::string> allowed;

@@ -14,8 +14,8 @@ using support::Frame;
 using support::zstrings;
 
 constexpr std::array<const char*, 3> kSiblings = {"a", "b", "c"};
-constexpr unsigned kWatcher = 0;              // the client with a watch on /m
-constexpr unsigned kLongestTransaction = 12;  // requests, so that none becomes old
+constexpr unsigned kWatcher = 0;              // The client that watches /m.
+constexpr unsigned kLongestTransaction = 12;  // In requests; keeps transactions short-lived.
 
 class Maker {
  public:
@@ -77,7 +77,7 @@ class Maker {
   std::array<std::array<unsigned, kSlots>, kClients> age_{};
 };
 
-// The daemon, the model, and the transactions open in both.
+// Executes steps on both a daemon and the model, and compares the results.
 class Comparison {
  public:
   explicit Comparison(const StartServer& start) : side_(start) {
@@ -86,7 +86,7 @@ class Comparison {
     side_.quietly(watch, watch.type, watch.payload);
   }
 
-  // Runs one step; false when it is left out. Sets result.failure.
+  // Executes one step and sets result.failure on a mismatch. Returns false if the step was skipped.
   bool run(const Step& step, ModelResult& result) {
     auto* slot = step.slot >= 0 ? &open_[step.client][static_cast<size_t>(step.slot)] : nullptr;
     if (slot != nullptr && slot->has_value() == (step.kind == Kind::kStart)) return false;
@@ -101,15 +101,15 @@ class Comparison {
     if (seen.reply != expected) {
       Observation wanted;
       wanted.reply = expected;
-      result.failure = describe(step) + ": the model says " + reply_text(wanted) + ", the daemon " +
-                       reply_text(seen);
+      result.failure = describe(step) + ": model replied " + reply_text(wanted) +
+                       ", daemon replied " + reply_text(seen);
     } else {
       check_events(step, seen, result);
     }
     return true;
   }
 
-  // Every node with value, children and permissions.
+  // Compares the value, children and permissions of every node.
   void compare_tree(ModelResult& result) {
     for (const std::string& path : head_.paths()) {
       for (const uint32_t type : {support::kRead, support::kDirectory, support::kGetPerms}) {
@@ -120,7 +120,7 @@ class Comparison {
   }
 
  private:
-  // The model's answer; sets events_.
+  // Applies the step to the model, updates `expected_events_` and returns the expected reply.
   Frame model(const Step& step, std::optional<ModelTransaction>* slot) {
     events_ = {};
     if (step.kind == Kind::kStart) {
@@ -131,7 +131,8 @@ class Comparison {
     if (slot != nullptr) return (*slot)->answer(step.type, step.payload);
     Frame reply = head_.answer(step.type, step.payload);
     const std::string path(first_argument(step.payload));
-    // D4, D5: what was named, once; B3: nothing for a node that was there.
+    // A modification fires one event for the request's path (D4, D5). MKDIR of an existing node
+    // fires none (B3).
     if (head_.wrote()) events_ = {{path}, {path}};
     return reply;
   }
@@ -157,13 +158,13 @@ class Comparison {
     for (const std::string& path : came) result.failure += " " + path;
     result.failure += ", required";
     for (const std::string& path : events_.required) result.failure += " " + path;
-    result.failure += ", allowed besides";
+    result.failure += ", allowed";
     for (const std::string& path : events_.allowed) result.failure += " " + path;
   }
 
   Side side_;
   ModelTree head_;
-  ExpectedEvents events_;  // of the last step
+  ExpectedEvents events_;  // For the most recent step.
   std::array<std::array<std::optional<ModelTransaction>, kSlots>, kClients> open_;
 };
 

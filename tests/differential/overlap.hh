@@ -1,7 +1,8 @@
-// The second part: overlapping transactions, where 4.17 and vxenstored decide by different rules
-// (E1-E4 against docs/architecture.md, "Transactions"). One daemon is compared with the model in
-// model.hh; the stock daemon is held against the same model where transactions do not overlap,
-// which shows that the model is right.
+// Model-based testing of overlapping transactions. C xenstored 4.17 cannot serve as the reference
+// here, because it uses different conflict rules (compare E1-E4 with
+// docs/explanation/architecture.md, "Transactions"). Instead, a single daemon is compared with the
+// model in model.hh. The model itself is validated against the stock daemon using transactions that
+// do not overlap.
 #pragma once
 
 #include <cstdint>
@@ -17,21 +18,21 @@ namespace vxs::differential {
 
 enum class Overlap { kNever, kAlways };
 
-// Random requests on few nodes, so that transactions meet. With kNever only
-// one transaction is open at a time and nobody else writes meanwhile.
+// Generates `count` random steps on a small set of nodes, so that transactions often conflict. With
+// Overlap::kNever, at most one transaction is open and no other client writes while it is.
 std::vector<Step> random_transactions(uint64_t seed, size_t count, Overlap overlap);
 
 struct ModelResult {
-  std::string failure;      // empty: the daemon did as the model says
-  std::vector<Step> steps;  // what was run, up to the failure
-  size_t commits = 0;       // of transactions that wrote or read
-  size_t conflicts = 0;     // EAGAIN
+  std::string failure;      // Empty if the daemon matched the model.
+  std::vector<Step> steps;  // The executed steps, up to and including the failure.
+  size_t commits = 0;       // Successful TRANSACTION_END requests.
+  size_t conflicts = 0;     // Commits that failed with EAGAIN.
   std::string transcript;
 };
 
-// Runs the steps on a fresh daemon and compares every reply, the events
-// of a watch above all, and the whole tree at the end. Steps in a transaction that is not open are
-// left out.
+// Executes `steps` on a new daemon. Compares each reply, the events of a watch that covers all test
+// nodes, and the final tree with the model. Steps that refer to a transaction that is not open are
+// skipped.
 ModelResult run_against_model(const StartServer& start, const std::vector<Step>& steps);
 
 }  // namespace vxs::differential

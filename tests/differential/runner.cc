@@ -25,7 +25,7 @@ void count(const Step& step, const Observation& seen, RunResult& result) {
   for (const auto& events : seen.events) result.events += events.size();
 }
 
-// One step, intended differences repaired. True to go on.
+// Executes one step and repairs any intended difference. Returns false on an unexpected difference.
 bool advance(Lockstep& pair, const Pairing& pairing, const Step& step, RunResult& result) {
   result.steps.push_back(step);
   const auto difference = pair.run(step);
@@ -80,7 +80,7 @@ std::vector<Step> shrink(std::vector<Step> failing, const StillFails& still_fail
   std::vector<Step> best = std::move(failing);
   for (size_t chunk = std::max<size_t>(best.size() / 2, 1); steady_clock::now() < deadline;) {
     bool shorter = false;
-    // From the front: what happened long ago matters least.
+    // Start at the front, because early steps are the least likely to matter.
     for (size_t at = 0; at < best.size() && steady_clock::now() < deadline;) {
       std::vector<Step> candidate = best;
       const auto first = candidate.begin() + static_cast<std::ptrdiff_t>(at);

@@ -1,4 +1,4 @@
-// Whole runs, and how a failing one is made small.
+// Executes complete differential runs and shrinks failing runs to short reproducers.
 #pragma once
 
 #include <chrono>
@@ -18,40 +18,40 @@ namespace vxs::differential {
 struct Pairing {
   StartServer reference;
   StartServer subject;
-  bool allow_intended;  // false: every difference is one too many
+  bool allow_intended;  // If false, intended differences also fail the run.
 };
 
 struct RunResult {
-  std::optional<Difference> difference;    // the first that nothing explains
-  std::vector<Step> steps;                 // what was run, the failing step last
-  std::map<std::string, size_t> intended;  // how often each entry was needed
-  std::map<std::string, size_t> answers;   // the reference's: "READ ENOENT" and how often
-  size_t events = 0;                       // the reference's
+  std::optional<Difference> difference;    // The first unexpected difference.
+  std::vector<Step> steps;                 // The executed steps; a failing step is last.
+  std::map<std::string, size_t> intended;  // Occurrences of each intended difference.
+  std::map<std::string, size_t> answers;   // Reference replies by kind, e.g. "READ ENOENT".
+  size_t events = 0;                       // Number of events sent by the reference.
 };
 
-// Gives the next step, or nothing at the end.
+// Returns the next step, or nullopt at the end of the run.
 using NextStep = std::function<std::optional<Step>(const Discipline&)>;
 
-// Starts both daemons and runs steps until the source ends or a difference.
-// Steps the discipline does not admit are left out.
+// Starts both daemons and executes steps until `next` is exhausted or an unexpected difference
+// occurs. Steps that the StepFilter does not admit are skipped.
 RunResult run(const Pairing& pairing, const NextStep& next);
 
 RunResult run_random(const Pairing& pairing, uint64_t seed, size_t count, Mix mix = Mix::kSockets);
 RunResult run_steps(const Pairing& pairing, const std::vector<Step>& steps);
 
-// Leaves out steps as long as the run still fails and the time lasts.
-// `still_fails` runs a candidate and returns the steps up to its failure, or
-// nothing if it does not fail in the same way.
+// Executes a candidate sequence. Returns the steps up to the failure, or nullopt if the original
+// failure is not reproduced.
 using StillFails = std::function<std::optional<std::vector<Step>>(const std::vector<Step>&)>;
+// Removes steps from `failing` while the failure still reproduces, until `budget` expires.
 std::vector<Step> shrink(std::vector<Step> failing, const StillFails& still_fails,
                          std::chrono::seconds budget);
 
-// The same for a run that ended with a difference, which stays of one kind.
+// Shrinks a run that ended with a difference, preserving the difference's signature.
 std::vector<Step> shrink(const Pairing& pairing, const RunResult& failed,
                          std::chrono::seconds budget);
 
-// The steps with the replies of a fresh run, the difference last; of a long
-// run only the end.
+// Executes `steps` on new daemons and returns a transcript of the requests and replies, ending with
+// the difference. Only the last steps of a long run are included.
 std::string transcript(const Pairing& pairing, const std::vector<Step>& steps);
 
 }  // namespace vxs::differential

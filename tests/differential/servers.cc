@@ -8,12 +8,13 @@
 namespace vxs::differential {
 namespace {
 
-// rundir, bare domids, machine
+// The arguments are the run directory, the domids that appear to exist, and the fake machine's
+// directory.
 using StartStock =
     std::function<support::StockDaemon(const std::string&, const std::string&, const std::string&)>;
 
-// 4.17 counts 24 bytes for what heads a node where later ones count 16, and refuses the limit
-// itself (G1, G2): with these the same nodes fit.
+// 4.17 counts 24 bytes per node header instead of 16 and rejects a size equal to the limit (G1,
+// G2). Raising its limit by 9 makes both daemons accept the same nodes.
 support::StockDaemon start_c(const std::string& rundir, const std::string& domains,
                              const std::string& machine) {
   return support::StockDaemon::start_c(rundir, domains, machine, {"--entry-size", "2057"});
@@ -25,7 +26,7 @@ support::StockDaemon start_keeping_orphans(const std::string& rundir, const std:
                                        {"--entry-size", "2057", "--keep-orphans"});
 }
 
-// 4.17 allows one watch and one transaction more than it is told (G2).
+// 4.17 allows one more watch and one more transaction than configured (G2).
 support::StockDaemon start_limited(const std::string& rundir, const std::string& domains,
                                    const std::string& machine) {
   return support::StockDaemon::start_c(rundir, domains, machine,

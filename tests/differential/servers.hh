@@ -1,25 +1,26 @@
-// The daemons that take part.
+// Factories for the daemons used in differential runs.
 #pragma once
 
 #include "tests/differential/lockstep.hh"
 
 namespace vxs::differential {
 
-// The packaged C xenstored with every domid known, as vxenstored has it without Xen
-// (docs/architecture.md, "Domains and rings").
+// The packaged C xenstored, set up so that every domid appears to exist. vxenstored behaves the
+// same way without Xen (docs/explanation/architecture.md, "Domains and rings").
 StartServer stock_c();
-// The packaged oxenstored, likewise: known to differ in many items.
+// The packaged oxenstored, set up in the same way. It differs in many conformance items.
 StartServer stock_ocaml();
-// The vxenstored of this build, `--xen off`.
+// The vxenstored from this build, with `--xen off`.
 StartServer vxenstored();
 
-// The same on a machine of their own, without guests at first.
+// These daemons each run on a separate fake machine, which initially has no guests.
 StartServer stock_c_on_machine();
-// A daemon that differs in what becomes of a dead domain's nodes (F9), and in nothing else.
+// Differs from stock_c_on_machine() only in keeping the nodes of destroyed domains (F9).
 StartServer stock_c_keeping_orphans_on_machine();
 StartServer vxenstored_on_machine();
 
-// And with quotas that random guests reach: the same limits for both.
+// These daemons run on a fake machine with equivalent quotas that are small enough for random
+// guests to reach.
 StartServer stock_c_with_small_quotas();
 StartServer vxenstored_with_small_quotas();
 

@@ -1,4 +1,4 @@
-// One step of a differential run: what a client does to both daemons.
+// Defines a step of a differential run: one client or hypervisor action applied to both daemons.
 #pragma once
 
 #include <cstdint>
@@ -9,33 +9,35 @@
 
 namespace vxs::differential {
 
-// Clients 0..3 are sockets. In a run on machines, the others are the guests of domids 1..4.
+// Clients 0 to 3 are sockets. In a run with guests, clients 4 to 7 are domains 1 to 4.
 constexpr unsigned kSockets = 4;
 constexpr unsigned kGuests = 4;
 constexpr unsigned kClients = kSockets + kGuests;
-constexpr int kSlots = 3;  // transactions a client may have open
+constexpr int kSlots = 3;  // Maximum number of open transactions per client.
 
-// Slots name transactions, since the two daemons may number them differently.
+// Steps identify transactions by slot, because the daemons may assign different IDs. These are the
+// special slot values.
 constexpr int kNoTransaction = -1;
-constexpr int kBogusTransaction = -2;  // an id that neither daemon gave out
+constexpr int kBogusTransaction = -2;  // Uses an ID that neither daemon has assigned.
 constexpr unsigned kBurstLength = 6;
 constexpr uint32_t kBogusId = 0x7FFFFFF0;
 
 enum class Kind {
-  kRequest,    // send `type` and `payload` in the transaction of `slot`
-  kStart,      // TRANSACTION_START into `slot`; `payload` names the region it may touch
-  kEnd,        // TRANSACTION_END of `slot` with `payload`
-  kListAll,    // list `payload` by DIRECTORY_PART from 0 to the end
-  kBurst,      // send `type` and `payload` kBurstLength times without waiting
-  kReconnect,  // close the connection, open a new one
-  // What a toolstack asks of the hypervisor; `payload` names the domids.
-  kCreate,        // `type` tells handles apart
-  kShutdown,      // with the reason `type`
-  kResumeDomain,  // after a shutdown
+  kRequest,    // Send `type` and `payload` in the transaction in `slot`.
+  kStart,      // Start a transaction in `slot`; `payload` is the region that it may access.
+  kEnd,        // End the transaction in `slot`; `payload` is the TRANSACTION_END argument.
+  kListAll,    // List the whole directory `payload` with DIRECTORY_PART.
+  kBurst,      // Send `type` and `payload` kBurstLength times without waiting for replies.
+  kReconnect,  // Close the connection and open a new one.
+  // Hypervisor operations performed by a toolstack. `payload` lists the domids.
+  kCreate,        // `type` selects the domain handle (UUID).
+  kShutdown,      // `type` is the shutdown reason.
+  kResumeDomain,  // Resume after a shutdown.
   kSoftReset,
-  kDestroy,  // all of them at one moment
+  kDestroy,  // Destroy all listed domains simultaneously.
 };
 
+// Returns true for hypervisor operations.
 bool of_machine(Kind kind);
 
 struct Step {
@@ -47,26 +49,27 @@ struct Step {
 };
 
 bool is_guest(unsigned client);
-// 0 for a socket.
+// Returns the client's domid, or 0 for a socket.
 uint32_t domid_of(unsigned client);
+// Returns the client index of a guest.
 unsigned guest_of(uint32_t domid);
-// The domids of 1..kGuests among a step's arguments.
+// Returns the step's arguments that are guest domids (1 to kGuests).
 std::vector<uint32_t> domids_in(const Step& step);
 
-// The step as a line of a transcript, unprintable bytes escaped.
+// Formats a step as a transcript line, escaping unprintable bytes.
 std::string describe(const Step& step);
-// Its message type's name, with a mark for what is more than one request.
+// Returns the name of the step's message type, with a suffix for multi-request steps.
 std::string name_of(const Step& step);
-// Any bytes as a quoted string; long runs of one byte are shortened.
+// Quotes and escapes `bytes`, abbreviating long runs of the same byte.
 std::string in_quotes(std::string_view bytes);
 
-// The first argument of a request.
+// Returns the payload up to the first NUL.
 std::string_view first_argument(std::string_view payload);
 
-// The absolute form of a path of domain `domid` as both daemons see it (C1-C4), nothing for one
-// that is malformed. Special names (`@word`) are returned as they are.
+// Resolves `path` relative to domain `domid`, as both daemons do (C1-C4). Returns nullopt if the
+// path is malformed. Special paths (`@name`) are returned unchanged.
 std::optional<std::string> absolute(std::string_view path, uint32_t domid = 0);
-// That of a step's first argument.
+// Applies absolute() to the step's first argument.
 std::optional<std::string> path_of(const Step& step);
 
 }  // namespace vxs::differential
