@@ -10,8 +10,8 @@ void Pair::committed(std::uint64_t number) {
   --under_way_;
   ++acknowledged_;
   if (number <= all_up_to_ || !others_.insert(number).second) {
-    throw Violation("two commits that made the counters " + std::to_string(number) +
-                    " were answered OK");
+    throw Violation("two commits that set the counters to " + std::to_string(number) +
+                    " both succeeded");
   }
   for (; others_.erase(all_up_to_ + 1) != 0; ++all_up_to_) {
   }
@@ -24,7 +24,7 @@ std::string Pair::judge(const std::string& value, std::uint64_t least) const {
     return "";
   }
   return "the counter is " + shown(value) + " after " + std::to_string(least) +
-         " acknowledged commits, with at most " + std::to_string(highest()) + " by now";
+         " acknowledged commits; expected at most " + std::to_string(highest());
 }
 
 bool Beat::may_go_on() const { return sent_ == acknowledged_ && all_heard(); }
@@ -60,12 +60,12 @@ std::string Beat::late(Time from, Time now, Clock::duration patience) const {
   for (const auto& [token, one] : listeners_) {
     const Time since = std::max(from, one.since);
     if (!one.any && now - since > patience) {
-      return "watch " + token + " was acknowledged, and no event of it came";
+      return "watch " + token + " was acknowledged, but no event arrived";
     }
     if (one.any && one.heard < acknowledged_ &&
         now - std::max(since, acknowledged_at_) > patience) {
-      return "watch " + token + " heard of change " + std::to_string(one.heard) +
-             " and never of change " + std::to_string(acknowledged_) + ", which was acknowledged";
+      return "watch " + token + " observed change " + std::to_string(one.heard) +
+             " but not change " + std::to_string(acknowledged_) + ", which was acknowledged";
     }
   }
   return "";

@@ -1,5 +1,5 @@
-// What all clients of a soak know together: how often the daemon died, the counters that
-// transactions of several clients increment in pairs, and who has still to hear of whose beat.
+// State shared by all clients of the soak test: the kill count, the counter pairs that clients
+// increment in transactions, and the heartbeats that they watch. Not thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -12,54 +12,61 @@
 
 namespace vxs::test::kept {
 
-// Two nodes with one number in both. A commit that was answered OK counts once, EAGAIN not at all.
+// Models two nodes that must always hold the same number. A commit that returns OK increments both
+// exactly once; a commit that returns EAGAIN has no effect.
 class Pair {
  public:
-  // Commits that were answered OK.
+  // Number of commits that returned OK.
   [[nodiscard]] std::uint64_t acknowledged() const { return acknowledged_; }
-  // The highest number that can be there: with all commits under way and of unknown end.
+  // Upper bound on the counter, including commits that are in flight or have an unknown outcome.
   [[nodiscard]] std::uint64_t highest() const { return acknowledged_ + under_way_ + unknown_; }
 
   void commit_sent() { ++under_way_; }
-  // Throws Violation if another commit of the same number was acknowledged.
+  // Records a successful commit that wrote `number`. Throws Violation if another successful commit
+  // wrote the same number.
   void committed(std::uint64_t number);
   void refused() { --under_way_; }
-  // The connection is gone, and nobody will know.
+  // Records that the connection closed before the reply to a commit arrived.
   void forgotten() {
     --under_way_;
     ++unknown_;
   }
-  // "" if a reading can be right that was asked for when `least` commits were acknowledged.
+  // Checks a value read from either node. `min_value` is the result of acknowledged() at the time
+  // of the request. Returns an error message, or "" if the value is possible.
   [[nodiscard]] std::string judge(const std::string& value, std::uint64_t least) const;
 
  private:
   std::uint64_t acknowledged_ = 0, under_way_ = 0, unknown_ = 0;
-  std::uint64_t all_up_to_ = 0;  // committed numbers: all of these, and
+  std::uint64_t all_up_to_ = 0;  // Every number up to this one has been committed.
+  /// Committed numbers above the contiguous range.
   std::set<std::uint64_t> others_;
 };
 
-// A node that its owner counts up, and those who watch it. The owner goes on only after all of them
-// heard of the last change: so no later event hides that one was lost.
+// Models a counter node that one client increments and any client may watch. The owner increments
+// it only after every watcher has observed the previous value, so a later event cannot mask a lost
+// one.
 class Beat {
  public:
   [[nodiscard]] bool may_go_on() const;
-  // The next number, which the owner writes now.
+  // Returns the next value, which the caller must then write.
   std::uint64_t sent() { return ++sent_; }
   void acknowledged(Time now);
   void refused() { sent_ = acknowledged_; }
-  // What the node says after its owner's connection broke. False if it cannot be.
+  // Adopts the value read from the node after the owner lost its connection. Returns false if the
+  // value is outside the possible range.
   bool found(std::uint64_t number, Time now);
 
   [[nodiscard]] std::uint64_t lowest() const { return acknowledged_; }
   [[nodiscard]] std::uint64_t highest() const { return sent_; }
 
-  // A watch was acknowledged; its first event is due.
+  // Registers a watch that the daemon has acknowledged. Its initial event is now expected.
   void listen(const std::string& token, Time now);
   void forget(const std::string& token) { listeners_.erase(token); }
-  // An event of this watch came, and a READ after it gave this number.
+  // Records the value returned by the READ that followed an event for this watch.
   void heard(const std::string& token, std::uint64_t number);
   [[nodiscard]] bool all_heard() const;
-  // "" unless an event is late, not counting the time before `from`: whose.
+  // Returns an error message that names a watch with an overdue event, or "" if there is none. Time
+  // before `from` does not count.
   [[nodiscard]] std::string late(Time from, Time now, Clock::duration patience) const;
 
  private:
@@ -77,17 +84,18 @@ struct Board {
   Board(std::size_t clients, std::size_t pair_count, Clock::duration patience_)
       : patience(patience_), pairs(pair_count), beats(clients) {}
 
-  // How long an answer or an event may take; for ever is longer.
+  // A reply or event that takes longer than this is considered lost.
   Clock::duration patience;
   std::uint64_t kills = 0;
-  bool down = false;        // killed, and has not served again
-  bool suspicious = false;  // of the toolstack: as Crowd::is_suspicious()
+  bool down = false;  // The daemon was killed and is not serving yet.
+  // The toolstack has an overdue operation; see ClientPool::has_overdue().
+  bool suspicious = false;
   Time up_since{};
   std::vector<Pair> pairs;
   std::vector<Beat> beats;
 };
 
-// Decimal digits and nothing else, else -1.
+// Parses a non-negative decimal number. Returns -1 if `text` is invalid.
 std::int64_t number_of(const std::string& text);
 
 std::string root_of(std::size_t client);

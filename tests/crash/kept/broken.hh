@@ -1,4 +1,4 @@
-// What both tests of the checkers do with a promise that is broken.
+// Shared by the two checker tests: injects a fault and expects the soak clients to detect it.
 #pragma once
 
 #include <gmock/gmock.h>
@@ -17,7 +17,7 @@ struct Broken {
   const char* name;
   Fault fault;
   std::uint64_t every;
-  const char* says = "";  // a regular expression
+  const char* says = "";  // Regular expression that the violation must match.
   bool kept = true;
 };
 inline std::ostream& operator<<(std::ostream& out, const Broken& broken) {
@@ -25,11 +25,12 @@ inline std::ostream& operator<<(std::ostream& out, const Broken& broken) {
 }
 inline std::string name_of(const testing::TestParamInfo<Broken>& info) { return info.param.name; }
 
-// It ends when the promise is seen broken; what comes of a wrong commit may take a while.
+// The run stops at the first violation. The limit is generous because the effect of a faulty commit
+// can take a while to show.
 inline void expect_seen(const Broken& broken, std::uint64_t seed, std::size_t guests = 0) {
   ScriptedWorld world(broken.fault, broken.every, broken.kept, seed, guests);
   const std::string violation = world.run(std::chrono::milliseconds(40'000));
-  EXPECT_GT(world.server().broken(), 0U) << "no opportunity";
+  EXPECT_GT(world.server().broken(), 0U) << "the fault was never injected";
   ASSERT_NE(violation, "");
   EXPECT_THAT(violation, testing::ContainsRegex(broken.says));
   const std::string first = violation.substr(0, violation.find('\n'));

@@ -1,4 +1,5 @@
-// The soak's clients against a server that keeps every promise but one: they have to notice.
+// Tests that the soak clients detect each fault that the scripted server can inject, and accept
+// behaviour that the protocol allows.
 #include <gtest/gtest.h>
 
 #include <ostream>
@@ -20,12 +21,12 @@ std::ostream& operator<<(std::ostream& out, const Allowed& allowed) { return out
 
 class KeptClientsAllow : public testing::TestWithParam<Allowed> {};
 
-TEST_P(KeptClientsAllow, WhatIsNoViolation) {
+TEST_P(KeptClientsAllow, PermittedBehaviour) {
   for (const std::uint64_t seed : {1U, 2U}) {
     ScriptedWorld world(GetParam().fault, 3, GetParam().kept, seed);
     EXPECT_EQ(world.run(milliseconds(700)), "");
     const Client::Counts sum = world.crowd().counts();
-    // Nothing of this was left out.
+    // Check that the run exercised every kind of operation.
     EXPECT_GT(sum.answers, 200U);
     EXPECT_GT(sum.events, 20U);
     EXPECT_GT(sum.visits, 8U);
@@ -38,16 +39,16 @@ TEST_P(KeptClientsAllow, WhatIsNoViolation) {
 }
 
 INSTANTIATE_TEST_SUITE_P(All, KeptClientsAllow,
-                         testing::Values(Allowed{"NothingWrong", Fault::kNone, true},
-                                         Allowed{"ClosesIfVolatile", Fault::kNone, false},
-                                         Allowed{"DoubleEvents", Fault::kDoubleEvents, true},
-                                         Allowed{"RefusedTransactionsAfterAKill",
+                         testing::Values(Allowed{"NoFault", Fault::kNone, true},
+                                         Allowed{"CloseWhenNotPreserved", Fault::kNone, false},
+                                         Allowed{"DuplicateEvents", Fault::kDoubleEvents, true},
+                                         Allowed{"DoomedTransactionsAfterKill",
                                                  Fault::kDoomTransactions, true}),
                          [](const auto& info) { return std::string(info.param.name); });
 
 class KeptClientsSee : public testing::TestWithParam<Broken> {};
 
-TEST_P(KeptClientsSee, ABrokenPromise) {
+TEST_P(KeptClientsSee, InjectedFault) {
   for (const std::uint64_t seed : {1U, 2U}) {
     ASSERT_NO_FATAL_FAILURE(expect_seen(GetParam(), seed));
   }
@@ -56,30 +57,30 @@ TEST_P(KeptClientsSee, ABrokenPromise) {
 INSTANTIATE_TEST_SUITE_P(
     All, KeptClientsSee,
     testing::Values(Broken{"LostReply", Fault::kLoseReply, 150},
-                    Broken{"DoubleReply", Fault::kDoubleReply, 150},
+                    Broken{"DuplicateReply", Fault::kDoubleReply, 150},
                     Broken{"SwappedReplies", Fault::kSwapReplies, 20},
                     Broken{"WrongRequestId", Fault::kWrongRequestId, 150},
                     Broken{"LostByte", Fault::kLoseByte, 150},
-                    Broken{"Hang", Fault::kHang, 150, "no answer for"},
+                    Broken{"Hang", Fault::kHang, 150, "no reply for"},
                     Broken{"Close", Fault::kClose, 150, "closed the connection"},
-                    Broken{"CloseWithoutAKill", Fault::kClose, 50, "", false},
-                    Broken{"LostFirstEvent", Fault::kDropFirstEvent, 10,
-                           "first event did not come|no event of it came"},
-                    Broken{"LostEvent", Fault::kDropEvent, 20, "never of change"},
-                    Broken{"StrangeEvent", Fault::kStrangeEvent, 30, "never set"},
+                    Broken{"CloseWithoutKill", Fault::kClose, 50, "", false},
+                    Broken{"LostInitialEvent", Fault::kDropFirstEvent, 10,
+                           "initial event did not arrive|no event arrived"},
+                    Broken{"LostEvent", Fault::kDropEvent, 20, "but not change"},
+                    Broken{"SpuriousEvent", Fault::kStrangeEvent, 30, "never registered"},
                     Broken{"LostWrite", Fault::kLoseWrite, 10},
-                    Broken{"LostWriteIfVolatile", Fault::kLoseWrite, 10, "", false},
+                    Broken{"LostWriteWhenNotPreserved", Fault::kLoseWrite, 10, "", false},
                     Broken{"StaleCounter", Fault::kStaleCounter, 10},
                     Broken{"DirtyRead", Fault::kDirtyRead, 10},
-                    Broken{"HalfCommit", Fault::kHalfCommit, 2},
-                    Broken{"HalfCommitIfVolatile", Fault::kHalfCommit, 2, "", false},
-                    Broken{"HalfPair", Fault::kHalfPair, 5},
-                    Broken{"CommitAndRefuse", Fault::kCommitAndRefuse, 5},
-                    Broken{"TwoCommitsOfOneNumber", Fault::kNoConflicts, 1, "two commits"},
-                    Broken{"CommitDoneAgain", Fault::kRepeatCommit, 3},
-                    Broken{"ForgottenWatches", Fault::kForgetWatches, 3},
-                    Broken{"ForgottenDepths", Fault::kForgetDepths, 1, "watch.s depth is"},
-                    Broken{"ForgottenTransactions", Fault::kForgetTransactions, 3, "ENOENT"}),
+                    Broken{"PartialCommit", Fault::kHalfCommit, 2},
+                    Broken{"PartialCommitWhenNotPreserved", Fault::kHalfCommit, 2, "", false},
+                    Broken{"PartialPairCommit", Fault::kHalfPair, 5},
+                    Broken{"CommitDespiteEagain", Fault::kCommitAndRefuse, 5},
+                    Broken{"MissedConflict", Fault::kNoConflicts, 1, "two commits"},
+                    Broken{"RepeatedCommit", Fault::kRepeatCommit, 3},
+                    Broken{"LostWatches", Fault::kForgetWatches, 3},
+                    Broken{"LostWatchDepths", Fault::kForgetDepths, 1, "watch.s depth is"},
+                    Broken{"LostTransactions", Fault::kForgetTransactions, 3, "ENOENT"}),
     name_of);
 
 }  // namespace

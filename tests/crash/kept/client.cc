@@ -10,7 +10,8 @@ using support::Frame;
 using support::zstrings;
 
 constexpr std::size_t kMostUnsent = 128U << 10;
-constexpr std::size_t kFlood = 100;  // long answers: more than a socket holds
+// Number of large READs; their replies overflow a socket buffer.
+constexpr std::size_t kFlood = 100;
 constexpr std::size_t kFloodOfGuests = 30;
 constexpr std::size_t kDomains = 60'000;
 
@@ -29,17 +30,17 @@ Client::Client(ClientSetting setting, Board& board, Pauses& pauses, Connect conn
       dead_(setting_.guest) {}
 
 std::string Client::name() const {
-  constexpr const char* kNames[] = {"busy", "calm", "visitor", "slow", "halting"};
+  constexpr const char* kNames[] = {"busy", "light", "transient", "slow reader", "stalling"};
   return (setting_.guest ? "guest " : "client ") + std::to_string(setting_.number) + " (" +
          kNames[static_cast<std::size_t>(setting_.manner)] +
-         (setting_.numbered ? ", numbered" : ", req_id 0") + ")";
+         (setting_.numbered ? ", unique req_ids" : ", req_id 0") + ")";
 }
 
 Time Client::in(std::uint64_t shortest_us, std::uint64_t longest_us, Time now) {
   return now + std::chrono::microseconds(shortest_us + below(longest_us - shortest_us + 1));
 }
 
-// ------------------------------------------------------------------------------- the connection
+// Connection handling.
 
 void Client::step(Time now) {
   if (!link_) connect(now);
@@ -51,7 +52,7 @@ void Client::step(Time now) {
 
 void Client::connect(Time now) {
   if (now < connect_at_ || (quiet_ && tree_.is_certain() && !setting_.guest)) return;
-  connect_at_ = in(1'000, 5'000, now);  // if it fails
+  connect_at_ = in(1'000, 5'000, now);  // Retry time, in case this attempt fails.
   auto link = connect_();
   if (!link) return;
   if (!tree_.is_certain()) {
@@ -64,11 +65,11 @@ void Client::connect(Time now) {
   talk_.emplace(
       setting_.numbered, [this](const support::Event& event) { watching_.on_event(event, *talk_); },
       [this](Time since, Time answered) {
-        // Who does not listen waits for himself.
+        // Do not attribute the delay to the daemon if the client itself was not reading.
         if (since >= deaf_until_) pauses_.answered(since, answered);
       });
   if (setting_.lone_starts) talk_->let_starts_be_last();
-  // While it is down, it may be the dying one that was met.
+  // During a kill, the connection may have been made to the daemon that is exiting.
   kills_survived_ = board_.kills - (board_.down ? 1 : 0);
   leaving_ = false;
   leave_at_ =
@@ -80,7 +81,7 @@ void Client::connect(Time now) {
 void Client::disconnect(Time now) {
   counts_.answers += talk_->answered();
   counts_.events += talk_->events();
-  talk_->note("the end of this connection", now);
+  talk_->note("disconnected", now);
   past_ = talk_->history();
   talk_.reset();
   link_.reset();
@@ -99,7 +100,7 @@ void Client::disconnect(Time now) {
 void Client::lost(Time now) {
   if (setting_.kept) throw Violation("the daemon closed the connection");
   if (kills_survived_ == board_.kills) {
-    throw Violation("the daemon closed the connection, and it was not killed");
+    throw Violation("the daemon closed the connection without being killed");
   }
   ++counts_.lost;
   disconnect(now);
@@ -133,7 +134,7 @@ void Client::killed(Time now) {
   if (talk_) talk_->note("killed " + std::to_string(board_.kills), now);
 }
 
-// --------------------------------------------------------------------------------- what it asks
+// Request generation.
 
 std::size_t Client::most_unanswered() const {
   switch (setting_.manner) {
@@ -187,12 +188,13 @@ void Client::ask_one(Time now) {
   ask_in_transaction(now);
 }
 
-// GET_DOMAIN_PATH's answer is as good as a number: with req_id 0, it is what shows the order.
+// The reply to GET_DOMAIN_PATH echoes the domid, so it reveals reordered replies even when every
+// req_id is 0.
 void Client::ping() {
   const std::string domid = std::to_string(below(kDomains));
   talk_->ask(support::kGetDomainPath, zstrings({domid}), 0, [domid](const Frame& reply) {
     const std::string expected = zstrings({"/local/domain/" + domid});
-    return reply.payload == expected ? "" : "expected was " + expected;
+    return reply.payload == expected ? "" : "expected " + expected;
   });
 }
 
@@ -200,7 +202,7 @@ void Client::ask_in_transaction(Time now) {
   if (!tree_.is_known()) return ping();
   if (!tree_.in_transaction()) {
     transaction_left_ = 1 + below(8);
-    // Some stay open for long enough to meet a kill or two.
+    // Keep some transactions open long enough to span one or two kills.
     end_transaction_at_ = in(0, below(3) == 0 ? 80'000 : 1'000, now);
     return tree_.begin(*talk_);
   }
@@ -232,13 +234,14 @@ void Client::begin_to_leave() {
 }
 
 bool Client::may_leave() const {
-  // A dead guest's changes go with it; who comes again has to know what is there.
+  // A destroyed guest's nodes are removed, so its pending changes do not matter. A client that
+  // reconnects must know the outcome of every change.
   if (dies_ && abandons_) return true;
   return tree_.unanswered_changes() == 0 && !pair_.is_ending();
 }
 
-// Whatever else is open or unanswered changes nothing: to leave like this is no violation of its
-// own.
+// Disconnects, sometimes in the middle of a request. Transactions and requests that are still
+// outstanding do not affect the expected state, so abandoning them cannot cause a false violation.
 void Client::leave(Time now) {
   if (below(3) == 0) {
     talk_->split_next(1 + below(20), now + std::chrono::hours(1));
@@ -251,7 +254,7 @@ void Client::leave(Time now) {
   disconnect(now);
 }
 
-// ------------------------------------------------------------------------------- what is due
+// Timers and status.
 
 void Client::set_due(Time now) {
   Time due = now + std::chrono::milliseconds(500);
@@ -274,7 +277,7 @@ std::string Client::late(Time from, Time now) const {
   const auto since = talk_->waiting_since();
   if (since && now - std::max({from, *since, deaf_until_}) > board_.patience) {
     const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(now - *since).count();
-    return "no answer for " + std::to_string(ms) + " ms";
+    return "no reply for " + std::to_string(ms) + " ms";
   }
   return watching_.late(from, now);
 }

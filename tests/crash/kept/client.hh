@@ -1,5 +1,5 @@
-// One client of the soak: says a lot on one connection, in one of several manners, and checks every
-// answer, every event, and that nobody closes.
+// A soak test client. Generates random requests on one connection according to its profile, checks
+// every reply and watch event, and checks that the daemon does not close the connection.
 #pragma once
 
 #include <memory>
@@ -18,57 +18,60 @@
 namespace vxs::test::kept {
 
 enum class Manner : std::uint8_t {
-  kBusy,     // several requests under way at any time
-  kCalm,     // one now and then
-  kVisitor,  // comes and goes
-  kSlow,     // asks for much and reads late
-  kHalting,  // stops in the middle of requests
+  kBusy,     // Always has several requests in flight.
+  kCalm,     // Sends one request at a time, with pauses.
+  kVisitor,  // Disconnects and reconnects frequently.
+  kSlow,     // Requests a lot of data and delays reading the replies.
+  kHalting,  // Pauses in the middle of requests.
 };
 
 struct ClientSetting {
   std::size_t number = 0;
   Manner manner = Manner::kBusy;
-  bool numbered = true;      // req_ids
-  bool depths = true;        // WATCH takes a depth
-  bool lone_starts = false;  // asks nothing behind a TRANSACTION_START that was not answered
-  bool kept = true;          // a closed connection is a violation
-  bool guest = false;        // its connection is a ring; it may die
-  bool reconnects = true;    // or begin anew
+  bool numbered = true;      // If false, every request has req_id 0.
+  bool depths = true;        // The daemon supports the depth argument of WATCH.
+  bool lone_starts = false;  // Send nothing after a TRANSACTION_START until its reply arrives.
+  bool kept = true;          // A closed connection is a violation.
+  bool guest = false;        // The client uses a ring, and its domain may be destroyed.
+  bool reconnects = true;    // A guest may also reconnect its ring (A20).
   std::uint64_t seed = 1;
   std::string root_perms;
 };
 
 class Client {
  public:
-  // Dumps a subtree by a connection of its own; nothing if the daemon is not there.
+  // Dumps a subtree over a separate connection. Returns nullopt if the daemon is unavailable.
   using Dump = std::function<std::optional<StoreDump>(const std::string& root)>;
 
+  /// `shared` and `pauses` must outlive the client.
   Client(ClientSetting setting, Board& board, Pauses& pauses, Connect connect, Dump dump);
 
   [[nodiscard]] std::size_t number() const { return setting_.number; }
   [[nodiscard]] bool is_guest() const { return setting_.guest; }
   [[nodiscard]] const OwnTree& tree() const { return tree_; }
 
-  // Reads, asks, sends: what is possible now without waiting. Throws Violation.
+  // Receives replies, generates requests and sends them, without blocking. Throws Violation.
   void step(Time now);
-  // -1: not connected.
+  // Returns -1 if the client is not connected.
   [[nodiscard]] int fd() const { return link_ ? link_->fd() : -1; }
-  // To poll for what it waits for.
+  // Entries for poll(). The descriptor is -1 if the client is not waiting in that direction.
   [[nodiscard]] pollfd for_input(Time now) const;
   [[nodiscard]] pollfd for_output(Time now) const;
-  // When step() is due although nothing happened.
+  // Time at which step() must be called even if no descriptor is ready.
   [[nodiscard]] Time due() const { return due_; }
 
-  // "" unless an answer or an event is late, not counting the time before `from`.
+  // Returns an error message if a reply or event is overdue, otherwise "". Time before `from` does
+  // not count.
   [[nodiscard]] std::string late(Time from, Time now) const;
-  // It asked before `time` and has heard nothing since.
+  // True if the client has been waiting for a reply since before `time`.
   [[nodiscard]] bool waits_since(Time time) const {
     return talk_ && talk_->waiting_since().value_or(Time::max()) < time;
   }
-  // The daemon was killed.
+  // Records a kill of the daemon in the transcript.
   void killed(Time now);
 
-  // Ends what it began, asks nothing more, stays connected.
+  // While quiescing, the client ends its open transactions and generates no new load, but stays
+  // connected.
   void set_quiet(bool quiet);
   [[nodiscard]] bool is_quiet() const;
 
@@ -117,12 +120,13 @@ class Client {
   Watching watching_;
   std::unique_ptr<Link> link_;
   std::optional<Conversation> talk_;
-  std::string past_;  // the history of the connection before, for a failure's report
+  std::string past_;  // Transcript of the previous connection, for failure reports.
   bool quiet_ = false, leaving_ = false, abandons_ = false;
-  bool dies_ = false;                 // leaves for good
-  bool dead_ = false;                 // and is not born again yet
-  std::uint64_t kills_survived_ = 0;  // what happened before the daemon that it connected to
-  std::size_t transaction_left_ = 0;  // requests
+  bool dies_ = false;  // The coming disconnect destroys the domain.
+  bool dead_ = false;  // The guest has no domain yet, or its domain was destroyed.
+  // Number of kills before the daemon that accepted this connection.
+  std::uint64_t kills_survived_ = 0;
+  std::size_t transaction_left_ = 0;  // Operations left in the current transaction.
   Time connect_at_{}, leave_at_{}, next_ask_{}, deaf_until_{}, due_{}, end_transaction_at_{};
   Counts counts_;
 };

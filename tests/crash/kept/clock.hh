@@ -1,4 +1,4 @@
-// The soak's time: the machine's, or what a test says it is.
+// The soak test's clock: the steady clock by default, or a simulated time set by a test.
 #pragma once
 
 #include <chrono>
@@ -14,7 +14,8 @@ class Clock {
   [[nodiscard]] static time_point now() {
     return told_ ? *told_ : std::chrono::steady_clock::now();
   }
-  // In this thread it is `time` from now on, until it is told again; nothing: the machine's.
+  // Makes now() return `time` in the calling thread until the next call. nullopt restores the real
+  // clock.
   static void tell(std::optional<time_point> time) { told_ = time; }
   [[nodiscard]] static bool is_told() { return told_.has_value(); }
 

@@ -14,7 +14,7 @@ using support::Frame;
 
 constexpr std::size_t kHeader = 16;
 constexpr std::size_t kMaxPayload = 4096;  // A6, B0.6
-constexpr std::size_t kLines = 60;         // 20 exchanges, their events, remarks
+constexpr std::size_t kLines = 60;  // About 20 requests with their replies, events and notes.
 constexpr std::size_t kShownBytes = 60;
 
 }  // namespace
@@ -45,7 +45,7 @@ void Conversation::ask(std::uint32_t type, std::string payload, std::uint32_t tx
 }
 
 void Conversation::split_next(std::size_t bytes, Time release) {
-  if (hold_) return;  // one at a time
+  if (hold_) return;  // Only one request can be split at a time.
   split_ = Hold{.end = std::max<std::size_t>(bytes, 1), .release = release};
 }
 
@@ -86,7 +86,7 @@ void Conversation::arrived(std::string_view bytes, Time now) {
     std::array<std::uint32_t, 4> header{};
     std::memcpy(header.data(), in_.data() + at, kHeader);
     if (header[3] > kMaxPayload) {
-      throw Violation("no frame: type " + std::to_string(header[0]) + ", length " +
+      throw Violation("invalid frame: type " + std::to_string(header[0]) + ", length " +
                       std::to_string(header[3]));
     }
     if (in_.size() - at < kHeader + header[3]) break;
@@ -107,16 +107,15 @@ void Conversation::take(Frame frame, Time now) {
 }
 
 void Conversation::take_reply(const Frame& reply, Time now) {
-  if (expected_.empty()) throw Violation("a reply that nobody asked for: " + describe(reply));
+  if (expected_.empty()) throw Violation("unsolicited reply: " + describe(reply));
   const Frame& asked = expected_.front().asked;
   if (!expected_.front().sent) {
-    throw Violation("a reply to what was not sent yet: " + describe(reply) + " to " +
+    throw Violation("reply arrived before the request was fully sent: " + describe(reply) + " to " +
                     describe(asked));
   }
   if ((reply.type != asked.type && !reply.is_error()) || reply.req_id != asked.req_id ||
       reply.tx_id != asked.tx_id) {
-    throw Violation("the next reply has to answer " + describe(asked) + ", and it is " +
-                    describe(reply));
+    throw Violation("expected the reply to " + describe(asked) + ", got " + describe(reply));
   }
   const Time since = *waiting_since();
   Expected one = std::move(expected_.front());
@@ -126,7 +125,7 @@ void Conversation::take_reply(const Frame& reply, Time now) {
   ++answered_;
   if (on_answer_) on_answer_(since, now);
   if (const std::string text = one.judge(reply); !text.empty()) {
-    throw Violation(describe(one.asked) + " answered " + describe(reply) + ": " + text);
+    throw Violation(describe(one.asked) + " returned " + describe(reply) + ": " + text);
   }
 }
 
@@ -167,7 +166,7 @@ std::string Conversation::history() const {
   for (const Expected& one : expected_) {
     if (left-- == 0) break;
     text +=
-        std::string(one.sent ? "unanswered: " : "not sent whole: ") + describe(one.asked) + '\n';
+        std::string(one.sent ? "unanswered: " : "not fully sent: ") + describe(one.asked) + '\n';
   }
   return text;
 }

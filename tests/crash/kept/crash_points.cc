@@ -35,8 +35,8 @@ const std::map<std::string, When, std::less<>> kWhens{
     {"update", When::kUpdate},
     {"trial", When::kTrial},
     {"outcome", When::kOutcome},
-    {"give-back", When::kGiveBack},
-    {"take-over", When::kTakeOver},
+    {"handover", When::kGiveBack},
+    {"takeover", When::kTakeOver},
     {"restart", When::kRestart},
     {"child", When::kChild},
     {"supervisor", When::kSupervisorServing},
@@ -47,7 +47,8 @@ const std::map<std::string, When, std::less<>> kWhens{
     {"supervisor-managed", When::kSupervisorManaged},
     {"supervisor-swap", When::kSupervisorSwap}};
 
-// Mapped: a program is large, little of it is looked at, and a daemon that starts waits for it.
+// Maps the binary instead of reading it: it is large, only a small part is needed, and a starting
+// daemon is blocked in the meantime.
 class MappedFile {
  public:
   explicit MappedFile(const std::string& path) {
@@ -68,18 +69,19 @@ class MappedFile {
   std::size_t size_ = 0;
 };
 
-// Bytes of a file, as a T.
+// Reads a T at `offset` in the file, with a bounds check.
 template <typename T>
 T at(std::string_view file, std::uint64_t offset) {
   T value;
   if (offset > file.size() || file.size() - offset < sizeof value) {
-    throw std::runtime_error("no whole ELF file");
+    throw std::runtime_error("truncated ELF file");
   }
   std::memcpy(&value, file.data() + offset, sizeof value);
   return value;
 }
 
-// Where the program's first page is to lie, or 0 if that does not matter.
+// Returns the link-time address of the binary's first page, which is 0 for a position-independent
+// executable.
 std::uint64_t first_address(std::string_view file, const Elf64_Ehdr& header) {
   for (std::uint64_t i = 0; i < header.e_phnum; ++i) {
     const auto segment = at<Elf64_Phdr>(file, header.e_phoff + i * sizeof(Elf64_Phdr));
@@ -88,7 +90,8 @@ std::uint64_t first_address(std::string_view file, const Elf64_Ehdr& header) {
   return 0;
 }
 
-// Where the first page of the program's file lies in the process; 0: nowhere.
+// Returns the address at which the process has mapped the binary's first page, or 0 if it is not
+// mapped.
 std::uint64_t base_of(pid_t pid, const std::string& program) {
   std::ifstream maps("/proc/" + std::to_string(pid) + "/maps");
   for (std::string line; std::getline(maps, line);) {
@@ -101,7 +104,8 @@ std::uint64_t base_of(pid_t pid, const std::string& program) {
   return 0;
 }
 
-// `what` is as long as one point's instruction.
+// Overwrites the instruction at each offset. `instruction` must be the same size as the no-op of a
+// crash point.
 template <std::size_t kSize>
 bool write_at(pid_t pid, const std::string& program, const std::vector<std::uint64_t>& places,
               const unsigned char (&what)[kSize]) {
@@ -111,7 +115,8 @@ bool write_at(pid_t pid, const std::string& program, const std::vector<std::uint
   for (const std::uint64_t place : places) {
     if (!written) break;
     const ssize_t size = pwrite(memory, what, kSize, static_cast<off_t>(base + place));
-    // A process that runs may have died at an earlier place already, and has no memory then.
+    // A running process may already have crashed at an earlier offset, and then has no memory to
+    // write to.
     if (size == 0 && place != places.front()) break;
     written = size == static_cast<ssize_t>(kSize);
   }
@@ -126,7 +131,7 @@ PointPlaces crash_points_of(const std::string& program) {
   const std::string_view file = mapped.bytes();
   const auto header = at<Elf64_Ehdr>(file, 0);
   if (std::memcmp(header.e_ident, ELFMAG, SELFMAG) != 0) {
-    throw std::runtime_error(program + " is no program");
+    throw std::runtime_error(program + " is not an ELF file");
   }
   const std::uint64_t first_page = first_address(file, header);
   const auto section = [&](std::uint64_t index) {
@@ -178,7 +183,7 @@ std::vector<ListedPoint> listed_crash_points(const std::string& file) {
     point.when = when->second;
     points.push_back(std::move(point));
   }
-  if (points.empty()) throw std::runtime_error(file + " lists no points");
+  if (points.empty()) throw std::runtime_error(file + " lists no crash points");
   return points;
 }
 

@@ -1,5 +1,5 @@
-// The named crash points of a daemon's program (docs/internals/crash-points.md), and how a process ends
-// there.
+// Finds the named crash points in a binary (docs/internals/crash-points.md) and arms them in a
+// running process.
 #pragma once
 
 #include <sys/types.h>
@@ -11,49 +11,51 @@
 
 namespace vxs::test::kept {
 
-// Where each point is in the program's file: it may have been inlined several times. Throws
-// std::runtime_error for what is no such file.
+// Maps the name of each crash point to its offsets from the binary's load address. A point has
+// several offsets if its function was inlined.
 using PointPlaces = std::map<std::string, std::vector<std::uint64_t>>;
+/// Reads the crash points from a binary. Throws std::runtime_error if it is not a readable ELF
+/// file.
 PointPlaces crash_points_of(const std::string& program);
 
-// Whoever comes by one of `places` in the process from now on ends it with SIGTRAP. False if the
-// process is gone or its memory cannot be written.
+// Writes a breakpoint at each offset, so that the process dies of SIGTRAP when it reaches one.
+// Returns false if the process has exited or its memory cannot be written.
 bool set_crash_point(pid_t pid, const std::string& program,
                      const std::vector<std::uint64_t>& places);
-// Undoes it, in a process that stands still.
+// Reverts set_crash_point(). The process must be stopped.
 bool clear_crash_point(pid_t pid, const std::string& program,
                        const std::vector<std::uint64_t>& places);
 
-// One row of docs/internals/crash-points.md.
+// One row of the tables in docs/internals/crash-points.md.
 struct ListedPoint {
   enum class When : std::uint8_t {
     kServing,
     kCheckpoint,
     kStart,
-    kRestart,    // the same, not in a live update
-    kRing,       // serving, with guests
-    kRingReset,  // when a ring begins, or a domain ends
-    kUpdate,     // the old program of a live update
-    kTrial,      // the new one, until it has taken over
-    kOutcome,    // it, afterwards
+    kRestart,    // Start-up, but not as part of a live update.
+    kRing,       // Serving guests.
+    kRingReset,  // A ring is reset or a domain is destroyed.
+    kUpdate,     // Live update: in the old daemon.
+    kTrial,      // Live update: in the new daemon, until it has taken over.
+    kOutcome,    // Live update: in the daemon that reports the outcome.
     // Hot swap (tests/daemon/swap).
-    kGiveBack,  // the daemon that hands over to a C daemon
-    kTakeOver,  // the process that was a C daemon
-    // Of the supervisor, while a daemon
+    kGiveBack,  // In the daemon that hands over to C xenstored.
+    kTakeOver,  // In the process that was C xenstored.
+    // Points in the supervisor. These must come last.
     kSupervisorServing,
-    kSupervisorStart,    // starts
-    kSupervisorUpdate,   // waits for the new program of a live update
-    kSupervisorTrial,    // is that new program
-    kSupervisorAlone,    // is not there: for the supervisor's own death
-    kSupervisorManaged,  // the same, with a service manager
-    kSupervisorSwap,     // hands over to a C daemon: for the supervisor's own death
-    kChild,              // of a child that is not the daemon yet
+    kSupervisorStart,    // The daemon is starting.
+    kSupervisorUpdate,   // The old daemon is waiting for its successor in a live update.
+    kSupervisorTrial,    // The new daemon of a live update is running.
+    kSupervisorAlone,    // No daemon is running. Used to crash the supervisor itself.
+    kSupervisorManaged,  // Under a service manager. Used to crash the supervisor itself.
+    kSupervisorSwap,     // During a hot swap. Used to crash the supervisor itself.
+    kChild,              // In the forked child, before it executes the daemon.
   };
   std::string name;
   When when = When::kServing;
-  std::string journal;  // "any", "mapped", "disk"
+  std::string journal;  // "any", "mapped" or "disk".
 };
-// Throws std::runtime_error if the list cannot be read.
+// Parses the tables in `file`. Throws std::runtime_error if the file is unreadable or malformed.
 std::vector<ListedPoint> listed_crash_points(const std::string& file);
 
 }  // namespace vxs::test::kept

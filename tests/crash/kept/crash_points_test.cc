@@ -1,4 +1,5 @@
-// The list of crash points is the program's, and the mechanism does what it says.
+// Tests that the documented crash points match those in the binaries, and that arming a crash point
+// works.
 #include "tests/crash/kept/crash_points.hh"
 
 #include <gtest/gtest.h>
@@ -21,21 +22,23 @@ namespace {
 
 std::string env(const char* name) { return std::getenv(name); }
 
-TEST(CrashPoints, TheListIsWhatIsInTheProgram) {
+TEST(CrashPoints, DocumentedListMatchesDaemonBinary) {
   std::set<std::string> in_program, in_list;
   for (const auto& [name, places] : crash_points_of(env("VXS_BUILD_DIR") + "/daemon/vxenstored")) {
     in_program.insert(name);
   }
-  for (const auto& point : listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
-    EXPECT_TRUE(in_list.insert(point.name).second) << point.name << " twice";
+  for (const auto& point :
+       listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
+    EXPECT_TRUE(in_list.insert(point.name).second) << point.name << " is listed twice";
   }
   EXPECT_EQ(in_program, in_list);
 }
 
-TEST(CrashPoints, TheSupervisorsAreInItsOwnProgram) {
+TEST(CrashPoints, DocumentedListMatchesSupervisorBinary) {
   const auto points = crash_points_of(env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise");
   std::size_t found = 0;
-  for (const auto& point : listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
+  for (const auto& point :
+       listed_crash_points(env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md")) {
     if (point.when < ListedPoint::When::kSupervisorServing) continue;
     EXPECT_TRUE(points.contains(point.name)) << point.name;
     ++found;
@@ -45,11 +48,12 @@ TEST(CrashPoints, TheSupervisorsAreInItsOwnProgram) {
 
 [[gnu::noinline]] void come_by(volatile int& steps) {
   steps = 1;
-  VXS_CRASH_POINT("of-this-test");
+  VXS_CRASH_POINT("test-point");
   steps = 2;
 }
 
-// A child that stops, comes by the point, and ends well.
+// Forks a child that stops itself, passes the crash point and exits with status 0. If `armed`, arms
+// the point while the child is stopped. Returns the wait status.
 int end_of_child(bool set) {
   const pid_t child = fork();
   if (child == 0) {
@@ -64,28 +68,30 @@ int end_of_child(bool set) {
   if (set) {
     const std::string self = std::filesystem::read_symlink("/proc/self/exe");
     const auto points = crash_points_of(self);
-    EXPECT_TRUE(set_crash_point(child, self, points.at("of-this-test")));
+    EXPECT_TRUE(set_crash_point(child, self, points.at("test-point")));
   }
   kill(child, SIGCONT);
   waitpid(child, &status, 0);
   return status;
 }
 
-TEST(CrashPoints, OneThatIsNotSetDoesNothing) {
+TEST(CrashPoints, UnarmedPointHasNoEffect) {
   const int status = end_of_child(false);
   EXPECT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 0);
 }
 
-TEST(CrashPoints, OneThatIsSetEndsTheProcessThere) {
+TEST(CrashPoints, ArmedPointRaisesSigtrap) {
   const int status = end_of_child(true);
   EXPECT_TRUE(WIFSIGNALED(status) && WTERMSIG(status) == SIGTRAP) << status;
 }
 
 std::vector<std::uint64_t> of_this_test() {
-  return crash_points_of(std::filesystem::read_symlink("/proc/self/exe")).at("of-this-test");
+  return crash_points_of(std::filesystem::read_symlink("/proc/self/exe")).at("test-point");
 }
 
-// A process that writes a byte before and after each time it comes by, when it is told to.
+// A child process that passes the crash point each time it receives a byte, and then replies with
+// one byte. If `forks`, it passes the point in a new child of its own, and replies 'd' if that
+// child died of SIGTRAP. Otherwise the reply is 'w'.
 struct Walker {
   explicit Walker(bool forks) {
     if (pipe(to) != 0 || pipe(from) != 0) throw std::runtime_error("pipe");
@@ -136,7 +142,7 @@ void await(Standstill& still) {
   ASSERT_TRUE(still.reached());
 }
 
-TEST(Standstill, TheProcessStandsAtThePointAndThenGoesOnForGood) {
+TEST(Standstill, StopsProcessAtPointAndDisarmsOnDetach) {
   const Walker walker(false);
   const std::string self = std::filesystem::read_symlink("/proc/self/exe");
   {
@@ -151,7 +157,7 @@ TEST(Standstill, TheProcessStandsAtThePointAndThenGoesOnForGood) {
   EXPECT_EQ(walker.result(), 'w');
 }
 
-TEST(Standstill, OneThatIsNotReachedLeavesNothingBehind) {
+TEST(Standstill, DisarmsPointThatWasNotReached) {
   const Walker walker(false);
   const std::string self = std::filesystem::read_symlink("/proc/self/exe");
   { const Standstill still(walker.pid, self, of_this_test(), Standstill::Who::kItself); }
@@ -159,7 +165,7 @@ TEST(Standstill, OneThatIsNotReachedLeavesNothingBehind) {
   EXPECT_EQ(walker.result(), 'w');
 }
 
-TEST(Standstill, OnlyTheNextChildDies) {
+TEST(Standstill, CrashesOnlyNextChild) {
   const Walker walker(true);
   const std::string self = std::filesystem::read_symlink("/proc/self/exe");
   {

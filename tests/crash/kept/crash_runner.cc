@@ -1,9 +1,12 @@
-// crash_runner CONTROL PROGRAM ARGUMENTS...: becomes the program, as a supervisor's child should.
-// If the file CONTROL is there and names a crash point, the program gets it before its first
-// instruction, and the file is gone. It has vxenstored's note and leaves out a first -N, so that it
-// is a program a daemon can be updated to, too.
+// Usage: crash_runner CONTROL PROGRAM ARGUMENTS...
 //
-// Who sets it is a process of its own: it traces this one until exec, and lets go.
+// Executes PROGRAM in place, so that it remains the supervisor's direct child. If the file CONTROL
+// exists and names a crash point, the file is deleted and the point is armed before PROGRAM's first
+// instruction. A helper process does this: it traces the runner until the exec, arms the point and
+// detaches.
+//
+// The runner carries vxenstored's ELF note and ignores a leading -N, so it can also be the target
+// of a live update.
 #include <fcntl.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
@@ -24,7 +27,7 @@ namespace {
 using vxs::test::kept::crash_points_of;
 using vxs::test::kept::set_crash_point;
 
-// The point, once.
+// Reads the crash point's name and deletes the file, so that the point is armed only once.
 std::string take_point(const std::string& control) {
   std::ifstream file(control);
   std::string name;
@@ -33,12 +36,12 @@ std::string take_point(const std::string& control) {
   return name;
 }
 
-// In the process that traces: `ready` is written to when the other may go on.
+// Runs in the tracer. Writes a byte to `ready` once it has attached and the runner may exec.
 int set_at_exec(pid_t runner, const std::string& program, const std::string& name, int ready) {
   const auto points = crash_points_of(program);
   const auto found = points.find(name);
   if (found == points.end()) {
-    (void)std::fprintf(stderr, "crash_runner: no point is called %s\n", name.c_str());
+    (void)std::fprintf(stderr, "crash_runner: unknown crash point %s\n", name.c_str());
     return 1;
   }
   if (ptrace(PTRACE_SEIZE, runner, nullptr, PTRACE_O_TRACEEXEC) != 0) {
@@ -49,7 +52,8 @@ int set_at_exec(pid_t runner, const std::string& program, const std::string& nam
   for (int status = 0; waitpid(runner, &status, __WALL) == runner && WIFSTOPPED(status);) {
     if (status >> 8 == (SIGTRAP | (PTRACE_EVENT_EXEC << 8))) {
       const bool set = set_crash_point(runner, program, found->second);
-      if (!set) (void)std::fprintf(stderr, "crash_runner: %s cannot be set\n", name.c_str());
+      if (!set)
+        (void)std::fprintf(stderr, "crash_runner: cannot arm crash point %s\n", name.c_str());
       (void)ptrace(PTRACE_DETACH, runner, nullptr, nullptr);
       return set ? 0 : 1;
     }
@@ -58,7 +62,7 @@ int set_at_exec(pid_t runner, const std::string& program, const std::string& nam
   return 1;
 }
 
-// Returns when the tracer is there, or is not to be.
+// Starts the tracer. Returns once it has attached or failed.
 void be_traced(const std::string& program, const std::string& name) {
   int pair[2];
   if (pipe2(pair, O_CLOEXEC) != 0) return;
@@ -66,9 +70,9 @@ void be_traced(const std::string& program, const std::string& name) {
   (void)prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY);
   const pid_t child = fork();
   if (child == 0) {
-    // Not the daemon's child: it would have one that it never started.
+    // Fork twice, so that the daemon does not inherit a child that it did not start.
     if (fork() != 0) _exit(0);
-    // Nothing of the supervisor's is kept open here.
+    // Close the descriptors inherited from the supervisor.
     for (int fd = 3; fd < 1024; ++fd) {
       if (fd != pair[1]) (void)close(fd);
     }

@@ -40,7 +40,7 @@ void Crowd::serve(Client& client, Time now) {
   try {
     client.step(now);
   } catch (const Violation& violation) {
-    throw Violation(client.name() + ": " + violation.what() + "\nIts last exchanges:\n" +
+    throw Violation(client.name() + ": " + violation.what() + "\nRecent messages:\n" +
                     client.history());
   }
 }
@@ -50,7 +50,7 @@ void Crowd::turn(std::chrono::milliseconds longest, const std::vector<int>& othe
   Time until = before + longest;
   std::vector<pollfd> ready;
   for (const auto& client : clients_) {
-    // poll() ignores what is negative.
+    // poll() ignores entries with a negative descriptor.
     ready.push_back(client->for_input(before));
     ready.push_back(client->for_output(before));
     until = std::min(until, client->due());
@@ -81,10 +81,10 @@ void Crowd::check_patience(Time now) {
     if (board_.down) continue;
     const std::string text = late(*client, board_.up_since, now);
     if (text.empty()) continue;
-    // A watch's token says whose it is: "w<client>.<n>".
+    // The token, "w<client>.<n>", identifies the client that owns the watch.
     std::size_t whose = client->number();
     if (text.starts_with("watch w")) whose = std::stoul(text.substr(7));
-    throw Violation(clients_[whose]->name() + ": " + text + "\nIts last exchanges:\n" +
+    throw Violation(clients_[whose]->name() + ": " + text + "\nRecent messages:\n" +
                     clients_[whose]->history());
   }
 }
@@ -127,7 +127,7 @@ std::string Crowd::who_is_not_quiet() const {
   for (const Beat& beat : board_.beats) {
     if (!beat.all_heard()) return beat.late(Time{}, Time::max(), Clock::duration::zero());
   }
-  return "nobody";
+  return "none";
 }
 
 std::size_t Crowd::count_connected(bool guests) const {
@@ -160,16 +160,15 @@ std::string Crowd::statistics() const {
   const Client::Counts sum = counts();
   std::uint64_t beats = 0;
   for (const Beat& beat : board_.beats) beats += beat.lowest();
-  return std::to_string(sum.answers) + " answers and " + std::to_string(sum.events) +
+  return std::to_string(sum.answers) + " replies and " + std::to_string(sum.events) +
          " events on " + std::to_string(sum.visits) + " connections (" + std::to_string(sum.lost) +
-         " lost, " + std::to_string(sum.deaths) + " ended with their domain), " +
-         std::to_string(sum.tree.changes) + " changes, " + std::to_string(beats) + " beats; " +
+         " lost, " + std::to_string(sum.deaths) + " closed by domain destruction), " +
+         std::to_string(sum.tree.changes) + " changes, " + std::to_string(beats) + " heartbeats; " +
          std::to_string(sum.tree.commits + sum.pair.commits) + " commits, " +
-         std::to_string(sum.tree.continued + sum.pair.continued) +
-         " of them of transactions that lived through a kill, " + std::to_string(sum.tree.doomed) +
-         " refused after one; " + std::to_string(sum.pair.conflicts) + " conflicts, " +
-         std::to_string(sum.watches.set) + " watches set, " + std::to_string(sum.watches.survived) +
-         " found set after a kill";
+         std::to_string(sum.tree.continued + sum.pair.continued) + " of which spanned a kill, " +
+         std::to_string(sum.tree.doomed) + " rejected after a kill; " +
+         std::to_string(sum.pair.conflicts) + " conflicts, " + std::to_string(sum.watches.set) +
+         " watches registered, " + std::to_string(sum.watches.survived) + " confirmed after a kill";
 }
 
 }  // namespace vxs::test::kept

@@ -1,4 +1,5 @@
-// All clients of a soak, in one thread: each is served when its connection or its time is ready.
+// Runs all clients of a soak test in one thread. A client is stepped when its connection is ready
+// or its timer expires.
 #pragma once
 
 #include <chrono>
@@ -11,22 +12,23 @@
 namespace vxs::test::kept {
 
 struct CrowdSetting {
-  std::size_t clients = 32;  // at sockets; their numbers are the first
+  // Socket clients. They take the lowest indices, followed by the guests.
+  std::size_t clients = 32;
   std::size_t guests = 0;
   bool kept = true;
   bool depths = true;
   bool lone_starts = false;
-  bool reconnects = true;  // guests ask for a fresh ring (A20), too
+  bool reconnects = true;  // Guests also use ring reconnection (A20).
   std::uint64_t seed = 1;
   Clock::duration patience = std::chrono::seconds(20);
-  std::string root_perms;  // of every client's root, as GET_PERMS gives them
+  std::string root_perms;  // Permissions of each client's root, in GET_PERMS format.
 };
 
 class Crowd {
  public:
   using GuestConnect = std::function<std::unique_ptr<Link>(std::size_t number)>;
 
-  // `guest_connect`: a guest's ring, once it can be used.
+  // `guest_connect` returns a link to a guest's ring, or null if the ring is not ready yet.
   Crowd(const CrowdSetting& setting, const Connect& connect, const Client::Dump& dump,
         const GuestConnect& guest_connect = {});
 
@@ -35,35 +37,38 @@ class Crowd {
   [[nodiscard]] Pauses& guest_pauses() { return guest_pauses_; }
   [[nodiscard]] const std::vector<std::unique_ptr<Client>>& clients() const { return clients_; }
 
-  // Waits for something to happen, not longer than that, and does what is to be done. Throws
-  // Violation with the client's name and history. `others`: descriptors that end the waiting.
+  // Polls for at most `max_wait_time`, then steps the clients that are ready. The wait also ends
+  // when one of `extra_fds` becomes readable. Throws Violation with the client's name and
+  // transcript.
   void turn(std::chrono::milliseconds longest, const std::vector<int>& others = {});
 
-  // Something is late already, which may be because the daemon is killed so often: it deserves some
-  // time now, and then it is a Violation.
+  // True if a reply or event is overdue. Frequent kills could be the cause, so the caller should
+  // stop killing the daemon. It becomes a Violation once the daemon has been up for the full
+  // timeout.
   [[nodiscard]] bool is_suspicious() const { return suspicious_ || board_.suspicious; }
 
-  // Somebody asked before `death` and has heard nothing since.
+  // True if any client has been waiting for a reply since before `crash_time`.
   [[nodiscard]] bool waits_since(Time death) const;
 
   void killed(Time now);
-  // And answers again.
+  // Records that the daemon is serving again after a kill.
   void served(Time now);
 
-  // Everybody ends what is open; true once all have, and heard of all beats.
+  // Makes all clients end their open transactions and stop generating load. is_quiesced() becomes
+  // true once they have done so and every watcher has observed the latest heartbeats.
   void set_quiet(bool quiet);
   [[nodiscard]] bool is_quiet() const;
-  // Who is not quiet, with his history: for when that takes too long.
+  // Describes a client or watch that has not quiesced, for timeout reports.
   [[nodiscard]] std::string who_is_not_quiet() const;
 
-  // Clients at sockets, and guests.
+  // Number of connected socket clients, and of connected guests.
   [[nodiscard]] std::size_t connected() const { return count_connected(false); }
   [[nodiscard]] std::size_t guests_connected() const { return count_connected(true); }
   [[nodiscard]] std::size_t watches() const;
-  // Of all clients together; of the guests among them.
+  // Totals for all clients, and for the guests only.
   [[nodiscard]] Client::Counts counts() const;
   [[nodiscard]] Client::Counts guest_counts() const;
-  // The same as a text: "12345 answers, …".
+  // Formats the totals: "12345 replies and …".
   [[nodiscard]] std::string statistics() const;
 
  private:

@@ -1,5 +1,4 @@
-// The soak's guests and their toolstack against a server that keeps every promise but one: they
-// have to notice.
+// Tests that the soak's guests and toolstack detect each fault that the scripted server can inject.
 #include <gtest/gtest.h>
 
 #include "tests/crash/kept/broken.hh"
@@ -11,12 +10,12 @@ using std::chrono::milliseconds;
 
 constexpr std::size_t kGuests = 8;
 
-TEST(KeptGuestsAllow, NothingWrong) {
+TEST(KeptGuestsAllow, CorrectServer) {
   for (const std::uint64_t seed : {1U, 2U}) {
     ScriptedWorld world(Fault::kNone, 3, true, seed, kGuests);
     ASSERT_EQ(world.run(milliseconds(6000)), "");
     const Client::Counts sum = world.crowd().guest_counts();
-    // Nothing of this was left out.
+    // Check that the run exercised every kind of operation.
     EXPECT_GT(sum.answers, 500U);
     EXPECT_GT(sum.events, 20U);
     EXPECT_GT(sum.deaths, 3U);
@@ -36,25 +35,26 @@ TEST(KeptGuestsAllow, NothingWrong) {
 
 class KeptGuestsSee : public testing::TestWithParam<Broken> {};
 
-TEST_P(KeptGuestsSee, ABrokenPromise) { expect_seen(GetParam(), 1, kGuests); }
+TEST_P(KeptGuestsSee, InjectedFault) { expect_seen(GetParam(), 1, kGuests); }
 
 INSTANTIATE_TEST_SUITE_P(
     All, KeptGuestsSee,
-    testing::Values(Broken{"NoSignal", Fault::kNoSignal, 100,
-                           "no answer for|first event|never of change|no event of it"},
-                    Broken{"FrozenRing", Fault::kFreezeRing, 500, "frozen with error 2"},
-                    Broken{"ImpossibleIndices", Fault::kBadIndices, 500, "impossible indices"},
-                    Broken{"NodesOfADeadDomain", Fault::kKeepNodes, 2, "nodes of a dead domain"},
-                    Broken{"DeathNotSeen", Fault::kKeepDomain, 1,
-                           "dead and still introduced|still mapped"},
+    testing::Values(Broken{"MissingNotification", Fault::kNoSignal, 100,
+                           "no reply for|initial event|but not change|no event arrived"},
+                    Broken{"DisabledRing", Fault::kFreezeRing, 500, "disabled with error 2"},
+                    Broken{"InvalidIndices", Fault::kBadIndices, 500, "invalid indices"},
+                    Broken{"OrphanedNodes", Fault::kKeepNodes, 2, "nodes of a dead domain"},
+                    Broken{"MissedDomainDeath", Fault::kKeepDomain, 1,
+                           "dead but still introduced|still mapped"},
                     Broken{"PageStillMapped", Fault::kKeepPage, 1, "still mapped"},
                     Broken{"NoIntroduceEvent", Fault::kNoIntroduceEvent, 3, "no @introduceDomain"},
                     Broken{"NoReleaseEvent", Fault::kNoReleaseEvent, 3, "no @releaseDomain"},
                     Broken{"ReconnectIgnored", Fault::kIgnoreReconnect, 1, "A20"},
-                    Broken{"WatchesOfTheStreamBefore", Fault::kKeepWatches, 1, "never set"},
-                    Broken{"BytesOfTheStreamBefore", Fault::kKeepInput, 1},
-                    Broken{"ForgottenWatches", Fault::kForgetWatches, 3},
-                    Broken{"ForgottenTransactions", Fault::kForgetTransactions, 3, "ENOENT"}),
+                    Broken{"StaleWatchesAfterRingReset", Fault::kKeepWatches, 1,
+                           "never registered"},
+                    Broken{"StaleInputAfterRingReset", Fault::kKeepInput, 1},
+                    Broken{"LostWatches", Fault::kForgetWatches, 3},
+                    Broken{"LostTransactions", Fault::kForgetTransactions, 3, "ENOENT"}),
     name_of);
 
 }  // namespace

@@ -20,7 +20,7 @@ constexpr std::size_t kShownOutput = 4000;
 
 support::VxenstoredOptions process_options(const Options& options, const std::string& machine) {
   support::VxenstoredOptions process;
-  // A new program that is slow to begin with is no fault of it.
+  // Use a long update timeout: a slow start of the new binary is not a failure.
   process.args = {"--durability", options.durability, "--timeout",
                   "update=" + std::to_string(options.patience_s)};
   process.parent_dir = options.journal;
@@ -34,7 +34,7 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
     const std::string program =
         support::required_env("VXS_BUILD_DIR") + "/daemon/vxenstored-supervise";
     support::require_program(program, "ninja vxenstored-supervise");
-    // Kills are no reason to wait here.
+    // Disable the restart backoff, because the kills are deliberate.
     process.wrapper = {program, "--backoff-max", "0", "--"};
     if (options.crash_points != 0) {
       process.wrapper.push_back(support::required_env("VXS_BUILD_DIR") +
@@ -47,13 +47,13 @@ support::VxenstoredOptions process_options(const Options& options, const std::st
   return process;
 }
 
-// In the order in which they were started.
+// Opens the list of child pids, oldest first.
 std::ifstream children_of(pid_t parent) {
   const std::string pid = std::to_string(parent);
   return std::ifstream("/proc/" + pid + "/task/" + pid + "/children");
 }
 
-// Children of a process whose program is vxenstored.
+// Returns the first child of `parent` that is running vxenstored.
 std::optional<pid_t> daemon_below(pid_t parent) {
   std::ifstream children = children_of(parent);
   for (pid_t child = 0; children >> child;) {
@@ -119,7 +119,7 @@ std::optional<pid_t> Host::supervisor() const {
 
 void Host::check_supervisor() {
   if (supervised_ && !process_.process().running()) {
-    throw std::runtime_error("the supervisor ended");
+    throw std::runtime_error("the supervisor exited");
   }
 }
 

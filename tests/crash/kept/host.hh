@@ -1,4 +1,4 @@
-// The daemon of this build under its supervisor, or alone.
+// Runs the vxenstored from this build, with or without its supervisor.
 #pragma once
 
 #include <sys/types.h>
@@ -11,18 +11,19 @@
 
 namespace vxs::test::kept {
 
-// A process that is no child of ours, by a descriptor (pidfd): no other of the same pid is meant.
+// Owns a pidfd for a process that need not be our child. Unlike a pid, it cannot come to refer to a
+// different process.
 class Pidfd {
  public:
   Pidfd() = default;
-  // Nothing if there is no such process any more.
+  // The result is empty if the process no longer exists.
   explicit Pidfd(pid_t pid);
   ~Pidfd();
   Pidfd(Pidfd&& other) noexcept;
   Pidfd& operator=(Pidfd&& other) noexcept;
 
   [[nodiscard]] explicit operator bool() const { return fd_ >= 0; }
-  // Readable once it ended.
+  // Becomes readable when the process exits.
   [[nodiscard]] int fd() const { return fd_; }
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] bool ended() const;
@@ -35,27 +36,27 @@ class Pidfd {
 
 class Host {
  public:
-  // Starts all and waits until it answers; `machine` is the directory of a fake machine, or "".
-  // Throws std::runtime_error.
+  // Starts the daemon and waits until it serves requests. `machine` is the directory of a fake Xen
+  // machine, or "" for none. Throws std::runtime_error.
   Host(const Options& options, const std::string& machine);
-  // An orderly end; kill -9 for what is left.
+  // Shuts down cleanly, then sends SIGKILL to the daemon if it is still running.
   ~Host();
   Host(const Host&) = delete;
   Host& operator=(const Host&) = delete;
 
   [[nodiscard]] std::string socket_path() const { return process_.socket_path(); }
-  // The daemon that runs now; none while there is none.
+  // Returns the current daemon process, or an empty Pidfd if none is running.
   [[nodiscard]] Pidfd daemon() const;
   [[nodiscard]] std::optional<pid_t> supervisor() const;
-  // The child that the supervisor started last, whatever its program is by now.
+  // Returns the supervisor's most recent child, whichever binary it is running.
   [[nodiscard]] Pidfd youngest() const;
-  // Unsupervised: after the daemon ended, starts it again and waits until it answers.
+  // Restarts an unsupervised daemon that has exited, and waits until it serves requests.
   void restart() { process_.restart(); }
-  // Throws std::runtime_error if the supervisor ended.
+  // Throws std::runtime_error if the supervisor has exited.
   void check_supervisor();
-  // How often they printed that.
+  // Counts the occurrences of `needle` in the output of the daemon and the supervisor.
   [[nodiscard]] std::size_t count_in_output(const std::string& words) const;
-  // The end of what both printed.
+  // Returns the tail of the output of the daemon and the supervisor.
   [[nodiscard]] std::string output() const;
 
  private:

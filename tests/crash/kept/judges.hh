@@ -1,5 +1,5 @@
-// What several clients of the soak demand of answers: "" if it is the right one, else what is
-// wrong.
+// Reply checks shared by the soak workloads. Each returns an error message, or "" if the reply is
+// correct.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +9,10 @@
 
 namespace vxs::test::kept {
 
-// `error` is the error's name, or "" for OK, which is three bytes (B0.5).
+// Expects the error named `error`. If `error` is "", expects "OK" with its terminating NUL (B0.5).
 std::string judge_outcome(const support::Frame& reply, const std::string& error);
 
-// The answer to TRANSACTION_START, whose id it puts into `tx_id`.
+// Checks the reply to TRANSACTION_START and stores the transaction ID in `tx_id`.
 std::string judge_start(const support::Frame& reply, std::uint32_t& tx_id);
 
 }  // namespace vxs::test::kept

@@ -27,8 +27,9 @@ Time Killer::soon(Time now) {
 
 void Killer::rest(Time now) { kill_at_ = soon(now); }
 
-// A request under which two daemons in a row die at a crash point is refused as poison, and on a
-// busy machine the next point would be met by it.
+// A request that is executing during two consecutive crashes is rejected as poison. On a busy
+// machine, a request pending since the last crash could hit the next crash point, so wait for its
+// reply first.
 bool Killer::may_strike() const {
   return !crowd_.is_suspicious() && !(plan_ && crowd_.waits_since(died_at_));
 }
@@ -52,13 +53,13 @@ void Killer::turn(Time now) {
     try {
       listen(now);
     } catch (const Violation& violation) {
-      throw Violation("the killer's own connection: " + std::string(violation.what()) +
-                      "\nIts last exchanges:\n" + talk_->history());
+      throw Violation("probe connection: " + std::string(violation.what()) +
+                      "\nRecent messages:\n" + talk_->history());
     }
   }
   if (plan_ && plan_->watch_supervisor(victim_, now) && phase_ == Phase::kDown) {
     crowd_.killed(now);
-    ask();  // what was asked before may have been answered by the one that died
+    ask();  // The earlier probe may have been answered by the daemon that was just killed.
   }
   switch (phase_) {
     case Phase::kServing:
@@ -79,7 +80,7 @@ void Killer::turn(Time now) {
 
 void Killer::kill(Time now) {
   victim_ = host_.daemon();
-  if (!victim_) throw Violation("there is no daemon, and nobody killed it");
+  if (!victim_) throw Violation("the daemon exited without being killed");
   if (!plan_) {
     victim_.kill9();
   } else if (plan_->strike(victim_, now)) {
@@ -90,12 +91,13 @@ void Killer::kill(Time now) {
   phase_ = Phase::kDying;
 }
 
-// Answered by whichever daemon is there then, and once.
+// Each request must get exactly one reply, from whichever daemon is running at the time.
 void Killer::ask_for_update() {
   connect();
-  if (!link_) throw Violation("the killer cannot connect");
+  if (!link_) throw Violation("cannot open the probe connection");
   const auto expect_ok = [](const support::Frame& reply) {
-    return reply.payload == zstrings({"OK"}) ? "" : "the live update says: " + reply.payload;
+    return reply.payload == zstrings({"OK"}) ? ""
+                                             : "unexpected live-update reply: " + reply.payload;
   };
   talk_->ask(support::kControl, zstrings({"live-update", "-f", plan_->update_file()}), 0,
              expect_ok);
@@ -130,7 +132,7 @@ void Killer::on_served(Time now) {
 void Killer::watch_recovery(Time now) {
   if (!plan_ || !plan_->watches_supervisor()) host_.check_supervisor();
   if (now - killed_at_ > crowd_.board().patience) {
-    throw Violation("the daemon does not serve again after a kill");
+    throw Violation("timed out waiting for the daemon to recover from a kill");
   }
   if (!link_ && now >= try_at_) ask();
   if (!again_) return;
@@ -153,7 +155,7 @@ void Killer::connect() {
   link_ = connect_();
   if (!link_) return;
   talk_.emplace(
-      false, [](const support::Event&) { throw Violation("the killer has no watch"); },
+      false, [](const support::Event&) { throw Violation("unexpected watch event"); },
       Conversation::OnAnswer());
 }
 
@@ -162,7 +164,9 @@ void Killer::ask() {
   if (!link_) return;
   const std::string number = std::to_string(random_() % 60'000);
   talk_->ask(support::kGetDomainPath, zstrings({number}), 0, [number](const support::Frame& reply) {
-    return reply.payload == zstrings({"/local/domain/" + number}) ? "" : "that is another's answer";
+    return reply.payload == zstrings({"/local/domain/" + number})
+               ? ""
+               : "reply belongs to a different request";
   });
   send();
 }
@@ -178,7 +182,8 @@ void Killer::listen(Time now) {
   std::string bytes;
   const bool open = link_->receive(bytes);
   talk_->arrived(bytes, now);
-  // Several may be under way, of deaths in recovery: the last one counts.
+  // Kills during recovery can leave several probes in flight. Only the last one shows that the
+  // daemon is serving.
   const bool all = !bytes.empty() && talk_->unanswered() == 0;
   if (all && plan_ && plan_->asks_again()) return ask_for_update();
   const bool waits = plan_ && plan_->watches_supervisor();
@@ -192,18 +197,18 @@ bool Killer::is_done() const {
 
 std::string Killer::points() const {
   if (!plan_) return "";
-  // SIGTRAP, as the supervisor tells.
+  // The supervisor logs a crash at a crash point as signal 5 (SIGTRAP).
   const std::size_t deaths = host_.count_in_output("exited unexpectedly (signal 5)") +
                              host_.count_in_output("live update failed (signal 5)");
   if (deaths != plan_->told()) {
-    throw Violation(std::to_string(deaths) + " daemons died at crash points, " +
-                    std::to_string(plan_->told()) + " should have");
+    throw Violation(std::to_string(deaths) + " crashes were logged at crash points; expected " +
+                    std::to_string(plan_->told()));
   }
   return plan_->summary();
 }
 
 void Killer::lost(Time /*now*/) {
-  if (options_.kept) throw Violation("the daemon closed the killer's connection");
+  if (options_.kept) throw Violation("the daemon closed the probe connection");
   talk_.reset();
   link_.reset();
 }

@@ -1,4 +1,4 @@
-// Kills the daemon again and again, and sees when it serves again.
+// Kills the daemon repeatedly, and detects when it is serving again.
 #pragma once
 
 #include <memory>
@@ -15,24 +15,27 @@ namespace vxs::test::kept {
 
 class Killer {
  public:
-  // `connect` is for a connection of its own, which asks after each kill.
+  // `connect` opens the connection used to probe the daemon after each kill. `options`, `host` and
+  // `pool` must outlive the killer.
   Killer(const Options& options, Host& host, Crowd& crowd, Connect connect);
 
-  // What is due now. Throws Violation if the daemon does not come again or closes.
+  // Performs any work that is due. Throws Violation if the daemon does not recover or closes the
+  // probe connection.
   void turn(Time now);
-  // Descriptors that say that turn() has something to do.
+  // Descriptors that become readable when run_once() has work to do.
   [[nodiscard]] std::vector<int> descriptors() const;
-  // How long nothing is due.
+  // How long the caller may wait before the next call to run_once().
   [[nodiscard]] std::chrono::milliseconds idle(Time now) const;
 
-  // It struck as often as it should.
+  // True once the requested number of kills has been reached.
   [[nodiscard]] bool is_done() const;
   [[nodiscard]] bool serves() const { return phase_ == Phase::kServing; }
   [[nodiscard]] bool connected() const { return link_ != nullptr; }
-  // The next kill counts from now.
+  // Schedules the next kill at a random delay from `now`.
   void rest(Time now);
   [[nodiscard]] std::uint64_t in_recovery() const { return in_recovery_; }
-  // Of --crash-points; "" without. Throws Violation if the supervisor saw other deaths there.
+  // Returns the --crash-points summary, or "" without that option. Throws Violation if the
+  // supervisor logged a different number of crashes than expected.
   [[nodiscard]] std::string points() const;
 
  private:
@@ -61,7 +64,7 @@ class Killer {
   Phase phase_ = Phase::kServing;
   Pidfd victim_;
   Time killed_at_{}, died_at_{}, kill_at_{}, try_at_{};
-  bool again_ = false;  // kill it in recovery
+  bool again_ = false;  // Kill the next daemon during its recovery.
   std::optional<Time> kill_again_at_;
   std::uint64_t in_recovery_ = 0;
   std::optional<PointPlan> plan_;

@@ -32,7 +32,7 @@ class SocketLink : public Link {
 
   bool receive(std::string& bytes) override {
     std::array<char, 65536> chunk;
-    // Not for ever: a daemon may be faster than its client.
+    // Bounded, because the daemon may send faster than the client reads.
     for (int n = 0; n < 16; ++n) {
       const ssize_t got = recv(fd_, chunk.data(), chunk.size(), 0);
       if (got < 0) return errno == EAGAIN || errno == EINTR;

@@ -1,4 +1,4 @@
-// What carries a client's bytes to the daemon.
+// Non-blocking byte transport between a soak client and the daemon.
 #pragma once
 
 #include <poll.h>
@@ -14,18 +14,19 @@ namespace vxs::test::kept {
 class Link {
  public:
   virtual ~Link() = default;
-  // To poll for bytes to receive.
+  // Descriptor to poll for incoming data.
   [[nodiscard]] virtual int fd() const = 0;
-  // To poll for room to send.
+  // Entry to poll for space to send.
   [[nodiscard]] virtual pollfd room() const { return {fd(), POLLOUT, 0}; }
-  // How many bytes it took, without waiting; -1 if the other end is gone.
+  // Returns the number of bytes accepted, or -1 if the peer has closed the connection.
   virtual long send(std::string_view bytes) = 0;
-  // Appends what is there. False if the other end is gone and all was read.
+  // Appends the available data. Returns false once the peer has closed the connection and all data
+  // has been read.
   virtual bool receive(std::string& bytes) = 0;
-  // The client is about to go, and not because the other end did. `dies`: with all that it owns,
-  // as guests do; else it will come again and find that.
-  virtual void depart(bool /*dies*/) {}
-  // Whose domain it is; 0 for a socket's.
+  // Called before the client disconnects voluntarily. If `domain_dies`, the guest is destroyed
+  // along with the nodes that it owns. Otherwise it will reconnect and expects its nodes to remain.
+  virtual void depart(bool /*domain_dies*/) {}
+  // The guest's domid, or 0 for a socket.
   [[nodiscard]] virtual std::uint32_t domid() const { return 0; }
 
  protected:
@@ -34,13 +35,15 @@ class Link {
   Link& operator=(const Link&) = default;
 };
 
-// Null if there is no room for another client now. Throws Violation if nobody listens who should.
+// Opens a link. Returns null if the caller should retry later. Throws Violation if the daemon
+// should be listening but is not.
 using Connect = std::function<std::unique_ptr<Link>()>;
 
-// Takes a connected stream socket, which it makes non-blocking and closes in the end.
+// Takes ownership of a connected stream socket and makes it non-blocking.
 std::unique_ptr<Link> make_socket_link(int fd);
 
-// Connects to a named socket. With `always`, it is a Violation if nobody listens.
+// Returns a connector for the Unix socket at `path`. If `must_listen` is true, a refused connection
+// is a Violation.
 Connect socket_connector(std::string path, bool always);
 
 }  // namespace vxs::test::kept

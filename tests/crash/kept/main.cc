@@ -1,5 +1,5 @@
-// kept_soak: kill -9 of the real daemon below its supervisor at random instants, under clients that
-// each check every promise of kept connections: nothing is lost, and nobody notices.
+// preserved_soak: sends SIGKILL to the real, supervised daemon at random times while clients check
+// the guarantees of preserved connections: no data is lost and no client sees an error.
 #include <cstdio>
 #include <exception>
 #include <optional>
@@ -11,9 +11,9 @@
 int main(int argc, char** argv) {
   vxs::test::kept::Options options;
   if (const int code = vxs::test::kept::parse_options(argc, argv, options); code >= 0) return code;
-  std::printf("kept_soak: seed %llu, durability %s, below %s, connections %s\n",
+  std::printf("kept_soak: seed %llu, durability %s, directory %s, connections %s\n",
               static_cast<unsigned long long>(options.seed), options.durability.c_str(),
-              options.journal.c_str(), options.kept ? "kept" : "volatile");
+              options.journal.c_str(), options.kept ? "preserved" : "not preserved");
   (void)std::fflush(stdout);
   std::optional<vxs::test::kept::Soak> soak;
   const vxs::support::TempDir directory;
@@ -30,7 +30,7 @@ int main(int argc, char** argv) {
   } catch (const std::exception& error) {
     if (soak) std::printf("%s\n", soak->summary().c_str());
     std::printf("FAILED: %s\n", error.what());
-    if (soak) std::printf("The daemon said:\n%s\n", soak->output().c_str());
+    if (soak) std::printf("Daemon output:\n%s\n", soak->output().c_str());
   }
   return 1;
 }

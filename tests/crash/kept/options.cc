@@ -9,35 +9,38 @@ namespace vxs::test::kept {
 
 int parse_options(int argc, char** argv, Options& options) {
   CLI::App app(
-      "Kills vxenstored with -9 under clients that check that nothing is lost and nobody notices");
+      "Kill vxenstored repeatedly under load, and check that clients see no errors or data loss");
   std::string connections = "on", supervisor = "on";
-  app.add_option("--kills", options.kills, "how often; 0: not at all")
+  app.add_option("--kills", options.kills, "Kill the daemon this many times (0: load only)")
       ->check(CLI::Range(0, 10'000'000));
-  app.add_option("--seconds", options.seconds, "end after so long; 0: after the last kill");
-  app.add_option("--clients", options.clients)->check(CLI::Range(1, 500));
-  app.add_option("--guests", options.guests, "on their rings, of a fake machine")
+  app.add_option("--seconds", options.seconds,
+                 "Stop after this many seconds (0: after the last kill)");
+  app.add_option("--clients", options.clients, "Run this many socket clients")
+      ->check(CLI::Range(1, 500));
+  app.add_option("--guests", options.guests, "Run this many guests on a fake Xen machine")
       ->check(CLI::Range(0, 500));
-  app.add_option("--seed", options.seed, "0: another one each time");
-  app.add_option("--durability", options.durability)->check(CLI::IsMember({"process", "disk"}));
+  app.add_option("--seed", options.seed, "Set the random seed (0: choose one)");
+  app.add_option("--durability", options.durability, "Set the daemon's durability mode")
+      ->check(CLI::IsMember({"process", "disk"}));
   app.add_option("--journal", options.journal,
-                 "the directory in which state and journal lie: on a tmpfs segments are mapped")
+                 "Store the state and journal here (segments are memory-mapped on a tmpfs)")
       ->check(CLI::ExistingDirectory);
   app.add_option("--preserve-connections", connections,
-                 "volatile: clients are closed at a kill, come again and check what still holds")
+                 "Preserve connections (off: clients reconnect after a kill and check their data)")
       ->check(CLI::IsMember({"on", "off"}));
   app.add_option("--supervisor", supervisor,
-                 "off: the daemon is started directly, and again by the soak")
+                 "Use the supervisor (off: the test starts and restarts the daemon itself)")
       ->check(CLI::IsMember({"on", "off"}));
-  app.add_option("--longest-ms", options.longest_ms,
-                 "longest time from the first answer of a daemon to its kill")
+  app.add_option("--max-delay-ms", options.longest_ms,
+                 "Kill each daemon at most this long after its first reply")
       ->check(CLI::Range(0, 600'000));
-  app.add_option("--census", options.census, "kills from one full comparison to the next")
+  app.add_option("--check-interval", options.census, "Run a full check after this many kills")
       ->check(CLI::Range(1, 1'000'000));
-  app.add_option("--patience", options.patience_s, "seconds after which an answer is lost")
+  app.add_option("--timeout", options.patience_s, "Treat a reply as lost after this many seconds")
       ->check(CLI::Range(1, 3600));
-  app.add_flag("--slow-disk", options.slow_disk, "no sync returns in 3 of each 10 seconds");
+  app.add_flag("--slow-disk", options.slow_disk, "Block disk syncs for 3 s out of every 10 s");
   app.add_option("--crash-points", options.crash_points,
-                 "die at each of docs/internals/crash-points.md, so many times, instead of --kills")
+                 "Crash this many times at each named crash point (overrides --kills)")
       ->check(CLI::Range(1, 100'000));
   try {
     app.parse(argc, argv);
@@ -47,19 +50,20 @@ int parse_options(int argc, char** argv, Options& options) {
   options.kept = connections == "on";
   options.supervised = supervisor == "on";
   if (options.crash_points != 0 && !(options.kept && options.supervised)) {
-    (void)std::fprintf(stderr, "--crash-points needs a supervisor and kept connections\n");
+    (void)std::fprintf(stderr,
+                       "--crash-points requires --supervisor on and --preserve-connections on\n");
     return 2;
   }
   if (options.kills == 0 && options.seconds == 0) {
-    (void)std::fprintf(stderr, "--kills 0 needs --seconds\n");
+    (void)std::fprintf(stderr, "--kills 0 requires --seconds\n");
     return 2;
   }
   if (options.kept && !options.supervised && options.kills != 0) {
-    (void)std::fprintf(stderr, "Without a supervisor kills cannot keep connections\n");
+    (void)std::fprintf(stderr, "cannot preserve connections across kills without a supervisor\n");
     return 2;
   }
   if (options.guests != 0 && !options.kept && options.kills != 0) {
-    (void)std::fprintf(stderr, "Without kept connections guests lose what is in flight\n");
+    (void)std::fprintf(stderr, "--guests requires --preserve-connections on unless --kills is 0\n");
     return 2;
   }
   if (options.seed == 0) options.seed = std::random_device{}() | 1U;

@@ -1,4 +1,4 @@
-// The command line of kept_soak.
+// Command-line options of preserved_soak.
 #pragma once
 
 #include <cstddef>
@@ -8,24 +8,27 @@
 namespace vxs::test::kept {
 
 struct Options {
-  std::uint64_t kills = 100;  // 0: load without kills, for `seconds`
-  std::uint64_t seconds = 0;  // 0: until all kills are done
+  std::uint64_t kills = 100;  // If 0, run the load for `seconds` without kills.
+  std::uint64_t seconds = 0;  // If 0, run until all kills are done.
   std::size_t clients = 32;
-  std::size_t guests = 0;  // on a fake machine
-  std::uint64_t seed = 0;  // 0: another one each time
+  std::size_t guests = 0;  // Guests run on a fake Xen machine.
+  std::uint64_t seed = 0;  // If 0, choose a random seed.
   std::string durability = "process";
-  std::string journal = "/dev/shm";  // state and journal lie below it: mapped there, else pwrite
-  bool kept = true;                  // --preserve-connections
-  bool supervised = true;            // else the soak starts the daemon again itself
-  std::uint64_t longest_ms = 30;     // between "it serves" and its kill
-  std::uint64_t census = 50;         // kills from one full comparison to the next
-  std::uint64_t patience_s = 120;    // a disk that others fill needs 12 s for one sync
-  bool slow_disk = false;            // it stands still for 3 s of each 10
-  std::uint64_t crash_points = 0;    // so many rounds of all of them, instead of random instants
-  std::string control;               // a file that names the next daemon's point (crash_runner.cc)
+  // Parent directory of the state and the journal. The journal uses mmap on a tmpfs and pwrite
+  // elsewhere.
+  std::string journal = "/dev/shm";
+  bool kept = true;
+  bool supervised = true;          // If false, the soak test restarts the daemon itself.
+  std::uint64_t longest_ms = 30;   // Maximum time from recovery to the next kill.
+  std::uint64_t census = 50;       // Number of kills between full checks.
+  std::uint64_t patience_s = 120;  // Generous, because one sync can take 12 s on a busy disk.
+  bool slow_disk = false;          // Stall the disk for 3 s out of every 10 s.
+  std::uint64_t crash_points = 0;  // Rounds through all crash points; replaces random kills.
+  // File that names the crash point for the next daemon (see crash_runner.cc).
+  std::string control;
 };
 
-// The exit code if the program has to end now, else -1.
+// Returns the exit status if the program should exit now, otherwise -1.
 int parse_options(int argc, char** argv, Options& options);
 
 }  // namespace vxs::test::kept

@@ -12,7 +12,8 @@ using support::zstrings;
 
 constexpr std::size_t kMostNodes = 40;
 constexpr std::size_t kBig = 3500;
-constexpr std::size_t kBigOfGuests = 1800;  // G1: 2048 with permissions
+// G1: a guest's node is limited to 2048 bytes, including permissions.
+constexpr std::size_t kBigOfGuests = 1800;
 
 }  // namespace
 
@@ -29,7 +30,7 @@ OwnTree::OwnTree(std::size_t client, const std::string& perms, Board& board, std
 }
 
 std::string OwnTree::value(std::size_t length) {
-  // A number that no other value has, then bytes that tell their place.
+  // A unique serial number, followed by a pattern that depends on the byte position.
   std::string bytes = std::to_string(++serial_) + ' ';
   while (bytes.size() < length) {
     bytes.push_back(static_cast<char>((bytes.size() * 7 + serial_) & 0xff));
@@ -88,9 +89,9 @@ void OwnTree::ask_read(Conversation& talk, const Model& model, std::uint32_t tx_
   const bool exists = found != nullptr;
   const std::string expected = exists ? *found : std::string();
   talk.ask(support::kRead, zstrings({path}), tx_id, [exists, expected](const Frame& reply) {
-    if (!exists) return reply.error() == "ENOENT" ? "" : std::string("there is no such node");
+    if (!exists) return reply.error() == "ENOENT" ? "" : std::string("expected ENOENT");
     if (reply.is_error() || reply.payload != expected) {
-      return "expected was " + describe({support::kRead, 0, 0, expected});
+      return "expected " + describe({support::kRead, 0, 0, expected});
     }
     return std::string();
   });
@@ -110,7 +111,7 @@ void OwnTree::read_big(Conversation& talk) {
   talk.ask(support::kRead, zstrings({path}), 0, [expected = *there](const Frame& reply) {
     return !reply.is_error() && reply.payload == expected
                ? ""
-               : "expected was " + describe({support::kRead, 0, 0, expected});
+               : "expected " + describe({support::kRead, 0, 0, expected});
   });
 }
 
@@ -181,7 +182,7 @@ std::string OwnTree::ended(const Frame& reply, bool commit, bool beats) {
     if (beats) board_.beats[client_].refused();
     return "";
   }
-  // Nobody else touches this subtree: no answer can have become another one.
+  // No other client modifies this subtree, so the transaction cannot conflict.
   if (std::string text = judge_outcome(reply, ""); !text.empty()) return text;
   for (const ModelRequest& one : operations) {
     (void)now_.apply(one, domid_);
@@ -225,14 +226,15 @@ std::string OwnTree::adopt(const StoreDump& dump, Time now) {
     if (std::string other = candidate.compare(dump); other.empty()) text.clear();
   }
   if (!text.empty()) {
-    return "neither what was acknowledged nor that with some unanswered changes; without them, " +
+    return "no prefix of the unanswered changes explains the subtree; compared with the "
+           "acknowledged state: " +
            text;
   }
   pending_.clear();
   now_ = acknowledged_ = candidate;
   const auto number = number_of(*now_.value(beat_path(client_)));
   if (number < 0 || !board_.beats[client_].found(static_cast<std::uint64_t>(number), now)) {
-    return "the beat is " + *now_.value(beat_path(client_));
+    return "unexpected heartbeat value " + *now_.value(beat_path(client_));
   }
   return "";
 }

@@ -1,5 +1,6 @@
-// One client's own subtree, which nobody else changes: so every answer is known when the request
-// is asked, whatever is under way. In it its beat, which others watch.
+// Workload on a subtree that only one client modifies. The correct reply to each request is
+// therefore known when it is queued, even with other requests in flight. The subtree also holds the
+// client's heartbeat node, which other clients watch.
 #pragma once
 
 #include <deque>
@@ -16,52 +17,57 @@ namespace vxs::test::kept {
 
 class OwnTree {
  public:
-  // The harness made the root, an empty node with `perms`, and the beat "0" in it.
+  // The caller must already have created the root (an empty node with `perms`) and its heartbeat
+  // node with the value "0".
   OwnTree(std::size_t client, const std::string& perms, Board& board, std::uint64_t seed);
 
   [[nodiscard]] const std::string& root() const { return now_.root(); }
-  // False while a commit is under way: what is there then is not known.
+  // False while a TRANSACTION_END is in flight, because the contents depend on its outcome.
   [[nodiscard]] bool is_known() const { return tx_ != Tx::kEnding; }
 
-  // Outside of transactions. A change only while none is open.
+  // Queue a random request outside any transaction. queue_change() requires that no transaction is
+  // open.
   void change(Conversation& talk);
   void read(Conversation& talk);
-  // A long READ (or, the first time, the WRITE of it).
+  // Queues a READ of a large node, or a WRITE that creates or occasionally replaces it.
   void read_big(Conversation& talk);
-  // Counts the beat up, if all heard of the last one. False if not.
+  // Increments the heartbeat. Returns false, and does nothing, if a transaction is open or a
+  // watcher has not observed the previous value.
   bool beat(Conversation& talk);
 
-  // The transaction of the subtree.
+  // At most one transaction is open on the subtree at a time.
   [[nodiscard]] bool in_transaction() const { return tx_ != Tx::kNone; }
   [[nodiscard]] bool may_use_transaction() const { return tx_ == Tx::kOpen; }
   void begin(Conversation& talk);
   void operate(Conversation& talk);
   void end(Conversation& talk, bool commit);
 
-  // Changes that wait for their answer, and commits.
+  // Number of modifications and TRANSACTION_END requests that are waiting for a reply.
   [[nodiscard]] std::size_t unanswered_changes() const { return pending_.size(); }
 
-  // The connection is gone with its transaction. With nothing unanswered all stays known; else
-  // adopt() has to be told what is there.
+  // Discards the open transaction. If changes were in flight, their outcome is unknown and the
+  // caller must call resync().
   void disconnected();
   [[nodiscard]] bool is_certain() const { return pending_.empty(); }
-  // Its client was a guest and died with all it owned: of the subtree, root and beat are left.
+  // Called when the guest's domain is destroyed. Only the root and the heartbeat node remain.
   void died();
-  // The client is the guest `domid` from now on, and what is there is root and beat, as the board
-  // knows it.
+  // Resets the model for a new domain. The subtree holds only the root and the heartbeat node,
+  // whose value is taken from the shared state.
   void reborn(std::uint32_t domid);
-  // "" if this is what was acknowledged, with some of the unanswered changes in their order.
+  // Adopts `dump` if it matches the acknowledged state plus some prefix of the unanswered changes.
+  // Returns an error message, or "" on success.
   std::string adopt(const StoreDump& dump, Time now);
-  // "" if all that was answered is there and nothing else. Nothing may be unanswered.
+  // Returns "" if `dump` exactly matches the acknowledged state, otherwise the difference. No
+  // changes may be in flight.
   [[nodiscard]] std::string compare(const StoreDump& dump) const {
     return acknowledged_.compare(dump);
   }
 
   struct Counts {
-    std::uint64_t changes = 0;    // acknowledged
-    std::uint64_t commits = 0;    // acknowledged
-    std::uint64_t continued = 0;  // of them: of transactions that lived through a kill
-    std::uint64_t doomed = 0;     // EAGAIN after a kill
+    std::uint64_t changes = 0;    // Acknowledged modifications.
+    std::uint64_t commits = 0;    // Acknowledged commits.
+    std::uint64_t continued = 0;  // Commits whose transaction spanned a kill.
+    std::uint64_t doomed = 0;     // Commits rejected with EAGAIN after a kill.
   };
   [[nodiscard]] const Counts& counts() const { return counts_; }
 
@@ -78,11 +84,11 @@ class OwnTree {
 
   std::size_t client_;
   std::string root_perms_;
-  std::uint32_t domid_ = 0;  // of a guest
+  std::uint32_t domid_ = 0;  // 0 for a socket client.
   Board& board_;
   std::mt19937_64 random_;
-  Model now_;           // with all that was asked
-  Model acknowledged_;  // with all that was answered
+  Model now_;           // Includes all queued requests.
+  Model acknowledged_;  // Includes only acknowledged requests.
   std::deque<std::vector<ModelRequest>> pending_;
   std::uint64_t serial_ = 0;
   Counts counts_;

@@ -25,7 +25,7 @@ void PairWork::step(Conversation& talk, Time now) {
 }
 
 void PairWork::think() {
-  // Some stay open for long enough to meet a kill or two.
+  // Keep some transactions open long enough to span one or two kills.
   const auto longest = below(3) == 0 ? 80'000U : 1'000U;
   think_until_ = Clock::now() + std::chrono::microseconds(below(longest));
 }
@@ -47,7 +47,7 @@ void PairWork::ask_values(Conversation& talk) {
   for (int half = 0; half < 2; ++half) {
     const std::string path = pair_path(pair_, half == 0 ? 'a' : 'b');
     talk.ask(support::kRead, zstrings({path}), tx_id_, [this, half](const Frame& reply) {
-      if (reply.is_error()) return std::string("expected was a number");
+      if (reply.is_error()) return std::string("expected a number");
       values_[half] = reply.payload;
       if (half == 1) {
         state_ = State::kRead;
@@ -60,11 +60,11 @@ void PairWork::ask_values(Conversation& talk) {
 
 void PairWork::finish(Conversation& talk) {
   const auto dice = below(10);
-  writes_ = dice > 1;  // else it only looks
+  writes_ = dice > 1;  // Otherwise the transaction is read-only.
   const bool commits = dice != 9;
   if (writes_) {
     for (const char half : {'a', 'b'}) {
-      // Each from what was read of its own node: a torn reading would stay torn.
+      // Increment each counter from its own value, so that a torn read leaves the pair torn.
       const auto& value = values_[half == 'a' ? 0 : 1];
       talk.ask(support::kWrite,
                zstrings({pair_path(pair_, half)}) + std::to_string(number_of(value) + 1), tx_id_,
@@ -93,10 +93,10 @@ std::string PairWork::ended(const Frame& reply, bool writes) {
     if (writes) pair().refused();
     return "";
   }
-  if (reply.is_error()) return "expected was OK or EAGAIN";
+  if (reply.is_error()) return "expected OK or EAGAIN";
   if (values_[0] != values_[1]) {
-    return "a transaction that saw " + values_[0] + " and " + values_[1] +
-           " in the two counters was not refused";
+    return "a transaction that read " + values_[0] + " and " + values_[1] +
+           " from the two counters was not rejected";
   }
   ++counts_.commits;
   if (board_.kills != kills_at_start_) ++counts_.continued;
@@ -109,7 +109,7 @@ void PairWork::read(Conversation& talk) {
   for (const char half : {'a', 'b'}) {
     talk.ask(support::kRead, zstrings({pair_path(which, half)}), 0,
              [this, which, least = board_.pairs[which].acknowledged()](const Frame& reply) {
-               if (reply.is_error()) return std::string("expected was a number");
+               if (reply.is_error()) return std::string("expected a number");
                return board_.pairs[which].judge(reply.payload, least);
              });
   }

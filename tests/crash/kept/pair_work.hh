@@ -1,4 +1,5 @@
-// Transactions that increment the two counters of a pair, against other clients that do the same.
+// Workload of transactions that increment both counters of a CounterPair, in contention with other
+// clients.
 #pragma once
 
 #include <cstdint>
@@ -16,19 +17,20 @@ class PairWork {
 
   [[nodiscard]] bool in_transaction() const { return state_ != State::kIdle; }
   [[nodiscard]] bool is_ending() const { return state_ == State::kEnding; }
-  // When there is something to ask: at once or, for a transaction that is left open, later.
+  // True if step() has a request to queue. An open transaction pauses for a random think time
+  // between steps.
   [[nodiscard]] bool may_step(Time now) const;
   [[nodiscard]] Time thinks_until() const { return think_until_; }
-  // The next requests of the transaction. Begins one if none is open.
+  // Queues the next requests of the transaction, or starts one if none is open.
   void step(Conversation& talk, Time now);
-  // Both counters by plain READs.
+  // Reads both counters of a random pair outside any transaction.
   void read(Conversation& talk);
 
   void disconnected();
 
   struct Counts {
     std::uint64_t commits = 0, conflicts = 0;
-    std::uint64_t continued = 0;  // commits of transactions that lived through a kill
+    std::uint64_t continued = 0;  // Commits whose transaction spanned a kill.
   };
   [[nodiscard]] const Counts& counts() const { return counts_; }
 

@@ -19,7 +19,7 @@ std::string distribution(std::vector<double> values) {
     return values[std::min(values.size() - 1, values.size() * percent / 100)];
   };
   char text[160];
-  (void)std::snprintf(text, sizeof text, "p50 %.1f p90 %.1f p99 %.1f max %.1f ms (of %zu)", at(50),
+  (void)std::snprintf(text, sizeof text, "p50 %.1f p90 %.1f p99 %.1f max %.1f ms (n=%zu)", at(50),
                       at(90), at(99), values.back(), values.size());
   return text;
 }
@@ -37,7 +37,7 @@ void Pauses::served(Time now) {
 }
 
 void Pauses::answered(Time since, Time now) {
-  // Asked before it served again, or nobody would have waited.
+  // The kill delayed only those requests that were sent before the daemon recovered.
   if (!window_ || (window_->served && since >= *window_->served)) return;
   window_->longest = std::max(window_->longest, in_ms(now - std::max(since, window_->kill)));
 }

@@ -1,4 +1,4 @@
-// How long clients waited for an answer because the daemon was killed.
+// Measures how long kills of the daemon delay the replies to clients.
 #pragma once
 
 #include <optional>
@@ -9,24 +9,25 @@
 
 namespace vxs::test::kept {
 
-// "p50 3.1 p90 4 p99 7 max 9.2 ms (of 100)"; "none" without values.
+// Formats percentiles as "p50 3.1 p90 4.0 p99 7.0 max 9.2 ms (n=100)", or returns "none" if there
+// are no samples.
 std::string distribution(std::vector<double> milliseconds);
 
-// A window is open from a kill to the next one that follows an answer of the probe: kills in
-// recovery prolong the pause of the one before.
+// Each kill of a serving daemon starts a new measurement window. A kill during recovery extends the
+// current pause instead.
 class Pauses {
  public:
   void killed(Time now);
-  // The restarted daemon answered.
+  // Records that the restarted daemon replied to the probe.
   void served(Time now);
-  // Somebody's answer came that could have come since `since`.
+  // Records a reply that the daemon could have sent at any time from `since`.
   void answered(Time since, Time now);
-  // The last window is complete.
+  // Closes the last window.
   void finish();
 
-  // In each window the longest one.
+  // Longest wait for a reply in each window, in milliseconds.
   [[nodiscard]] const std::vector<double>& longest() const { return longest_; }
-  // From the kill to the probe's answer.
+  // Time from the kill to the probe's reply in each window, in milliseconds.
   [[nodiscard]] const std::vector<double>& restarts() const { return restarts_; }
 
  private:

@@ -24,7 +24,7 @@ bool supervisor_comes_by(When when) {
          when == When::kSupervisorUpdate || when == When::kSupervisorTrial || when == When::kChild;
 }
 
-// What the answer of `live-update -s` has to have in it.
+// Returns text that the reply to `live-update -s` must contain.
 std::string expected_answer(const ListedPoint& point) {
   if (point.when == When::kCheckpoint) return "Not in live-update session.";
   if (point.name == "exec-args-sent" || point.name == "update-marker-stored") {
@@ -32,12 +32,12 @@ std::string expected_answer(const ListedPoint& point) {
   }
   const bool of_new_program =
       point.when == When::kStart || point.when == When::kTrial || point.when == When::kOutcome;
-  // READY is what lets the old program go.
+  // Once READY has been sent the old daemon exits, so the update succeeds.
   return of_new_program && point.name != "ready-sent" ? "the new binary was killed by signal 5"
                                                       : "OK";
 }
 
-// The command line of a process, with one blank between words.
+// Returns the command line of a process, with arguments separated by spaces.
 std::string command_line_of(pid_t pid) {
   std::string line = support::contents("/proc/" + std::to_string(pid) + "/cmdline");
   while (!line.empty() && line.back() == '\0') line.pop_back();
@@ -48,23 +48,23 @@ std::string command_line_of(pid_t pid) {
 }  // namespace
 
 std::vector<PointStep> steps_for(const Options& options) {
-  auto points =
-      listed_crash_points(support::required_env("VXS_SOURCE_DIR") + "/docs/internals/crash-points.md");
+  auto points = listed_crash_points(support::required_env("VXS_SOURCE_DIR") +
+                                    "/docs/internals/crash-points.md");
   const bool disk = options.durability == "disk";
   const bool mapped = !disk && options.journal.starts_with("/dev/shm");
   std::erase_if(points, [&](const ListedPoint& point) {
     const bool of_rings = point.when == When::kRing || point.when == When::kRingReset;
-    // The supervisor's own death ends the connections of this soak (manager_test.cc).
+    // A supervisor crash would close this test's connections. manager_test.cc covers these points.
     const bool alone =
         point.when == When::kSupervisorAlone || point.when == When::kSupervisorManaged;
     const bool of_swap = point.when == When::kGiveBack || point.when == When::kTakeOver ||
-                         point.when == When::kSupervisorSwap;  // there is no C daemon here
+                         point.when == When::kSupervisorSwap;  // This test has no C xenstored.
     return alone || of_swap || (point.journal == "disk" && !disk) ||
            (point.journal == "mapped" && !mapped) || (of_rings && options.guests == 0);
   });
   std::vector<PointStep> steps;
   for (const ListedPoint& point : points) {
-    // An update begins with a checkpoint.
+    // A live update starts by writing a checkpoint.
     const bool only_by_update = point.when == When::kUpdate || point.when == When::kTrial ||
                                 point.when == When::kOutcome || point.when == When::kCheckpoint ||
                                 point.when == When::kSupervisorUpdate ||
@@ -72,11 +72,13 @@ std::vector<PointStep> steps_for(const Options& options) {
     steps.push_back({.point = point, .by_update = only_by_update});
     if (point.when == When::kStart) steps.push_back({.point = point, .by_update = true});
   }
-  // The points of a checkpoint follow a live update, which has just written one, so that none is
-  // due that would meet the point first, or that a kill would have left half.
+  // Run the checkpoint points last, right after a live update. That update has just written a
+  // checkpoint, so no periodic checkpoint can reach the point first, and no kill has left a partial
+  // one.
   std::ranges::stable_partition(
       steps, [](const PointStep& step) { return step.point.when != When::kCheckpoint; });
-  // Whoever finds half a checkpoint writes none for ten seconds, so no other one may follow.
+  // A daemon that finds a partial checkpoint writes no new one for ten seconds, so this point must
+  // be the very last.
   std::ranges::stable_partition(
       steps, [](const PointStep& step) { return step.point.name != "checkpoint-written"; });
   return steps;
@@ -94,7 +96,7 @@ PointPlan::PointPlan(const Options& options, const Host& host)
   for (const PointStep& step : steps_) {
     const bool theirs = supervisor_comes_by(step.point.when);
     if (!(theirs ? supervisor_places_ : places_).contains(step.point.name)) {
-      throw std::runtime_error("the program has no crash point called " + step.point.name);
+      throw std::runtime_error("crash point not found in the binary: " + step.point.name);
     }
   }
 }
@@ -118,9 +120,10 @@ bool PointPlan::strike(const Pidfd& victim, Time now) {
     std::ofstream(options_.control) << name << '\n';
     if (!current_->by_update) victim.kill9();
   } else if (!set_crash_point(victim.pid(), program_, places_.at(name))) {
-    throw std::runtime_error("crash point " + name + " cannot be set");
+    throw std::runtime_error("cannot arm crash point " + name);
   }
-  // Clients do everything that leads to a point all the time.
+  // The client load continually exercises the code at every point, so the point must be reached
+  // within the timeout.
   if (current_->by_update || !is_set_at_exec()) {
     give_up_at_ = now + std::chrono::seconds(options_.patience_s);
   }
@@ -132,18 +135,19 @@ std::string PointPlan::judge_update(const std::string& answer) {
   if (refused_) return "";
   const std::string expected = expected_answer(current_->point);
   if (answer.find(expected) != std::string::npos) return "";
-  // The supervisor stood still, and the new program may have been ready before it was killed.
+  // The supervisor was stopped, so the new daemon may or may not have become ready before it was
+  // killed.
   const bool may_be_killed = current_->point.when == When::kSupervisorTrial;
   if (may_be_killed && answer.find("the new binary was killed by signal 9") != std::string::npos)
     return "";
-  return "dead at " + current_->point.name + ", the live update says: " + answer;
+  return "crash point " + current_->point.name + ": unexpected live-update reply: " + answer;
 }
 
 bool PointPlan::asks_again() { return std::exchange(refused_, false); }
 
 void PointPlan::check_patience(Time now) const {
   if (!give_up_at_ || now < *give_up_at_) return;
-  throw Violation("nobody comes by crash point " + current_->point.name);
+  throw Violation("timed out waiting for crash point " + current_->point.name);
 }
 
 void PointPlan::set_in_supervisor(const Pidfd& victim) {
@@ -169,15 +173,15 @@ bool PointPlan::watch_supervisor(const Pidfd& victim, Time now) {
   standstill_.reset();
   give_up_at_.reset();
   ++met_;
-  if (when != When::kChild) ++untold_;  // of SIGKILL
+  if (when != When::kChild) ++untold_;  // The daemon died of SIGKILL, not SIGTRAP.
   return true;
 }
 
 void PointPlan::died() {
-  if (is_of_supervisor()) return;  // watch_supervisor() saw it
+  if (is_of_supervisor()) return;  // Already counted by poll_supervisor().
   if (!std::exchange(give_up_at_, std::nullopt) || is_set_at_exec()) return;
   ++met_;
-  // It ended after EXEC, and that is all the supervisor looks at.
+  // The daemon crashed after sending EXEC, when the supervisor ignores its exit status.
   if (current_->point.name == "update-exec-sent") ++untold_;
 }
 
@@ -185,13 +189,13 @@ void PointPlan::served() {
   give_up_at_.reset();
   if (current_ == nullptr || !is_set_at_exec()) return;
   if (std::filesystem::exists(options_.control)) {
-    throw Violation("crash point " + current_->point.name + " was not set");
+    throw Violation("crash point " + current_->point.name + " was not armed");
   }
   ++met_;
 }
 
 std::string PointPlan::summary() const {
-  return std::to_string(met_) + " deaths at " + std::to_string(steps_.size()) + " crash points";
+  return std::to_string(met_) + " crashes at " + std::to_string(steps_.size()) + " crash points";
 }
 
 }  // namespace vxs::test::kept

@@ -1,4 +1,4 @@
-// Ends the daemon at each named crash point, one after the other.
+// Crashes the daemon at each named crash point in turn (--crash-points).
 #pragma once
 
 #include <memory>
@@ -14,43 +14,46 @@
 
 namespace vxs::test::kept {
 
-// A point, and how it is met.
+// A crash point and the way to reach it.
 struct PointStep {
   ListedPoint point;
-  bool by_update = false;  // a live update is asked for, instead of a kill or the load
+  bool by_update = false;  // Reached by a live update, not by a kill or the client load.
 };
-// All there are with these options. The points of a start are met by kill -9, and by the new
-// program of a live update.
+// Returns all steps that apply to these options. Start-up points appear twice: once after SIGKILL,
+// and once in the new daemon of a live update.
 std::vector<PointStep> steps_for(const Options& options);
 
 class PointPlan {
  public:
-  // Both outlive it. Throws std::runtime_error if programs and list do not agree.
+  // `options` and `host` must outlive the plan. Throws std::runtime_error if a documented point is
+  // missing from the binaries.
   PointPlan(const Options& options, const Host& host);
 
-  // The next one is due: sets it, or kills at once where it lies in the start that follows. True:
-  // a live update is to be asked for now, with these words.
+  // Arms the next crash point. If the point is reached during a restart, also kills `victim`.
+  // Returns true if the caller must now request a live update with the arguments below.
   [[nodiscard]] bool strike(const Pidfd& victim, Time now);
-  // `live-update -f`, and -c.
+  // Arguments for `live-update -f` and `live-update -c`.
   [[nodiscard]] const std::string& update_file() const { return runner_; }
   [[nodiscard]] const std::string& update_line() const { return line_; }
-  // Held against the answer of -s; "" or what is wrong.
+  // Checks the reply to `live-update -s`. Returns an error message, or "" if it is as expected.
   [[nodiscard]] std::string judge_update(const std::string& answer);
-  // The update was refused because the disk is slow, which it may be: it is to be asked for anew.
+  // Returns true, once, if the update was refused because the disk is slow. This is allowed, and
+  // the caller should request the update again.
   [[nodiscard]] bool asks_again();
 
-  // Until the supervisor has come to where it was to: false, or, when it just did, true. Then the
-  // daemon is ended while the supervisor stands there. Throws Violation as check_patience().
+  // If the supervisor has just stopped at the armed point, kills the daemon, resumes the supervisor
+  // and returns true. Throws Violation on a timeout, like check_timeout().
   [[nodiscard]] bool watch_supervisor(const Pidfd& victim, Time now);
   [[nodiscard]] bool watches_supervisor() const { return standstill_ != nullptr; }
-  // Throws Violation if nobody comes by the point that was set.
+  // Throws Violation if the armed point was not reached in time.
   void check_patience(Time now) const;
-  // The victim of strike() is gone.
+  // Called when the daemon passed to arm_next() has exited.
   void died();
-  // There is a daemon that serves again. Throws Violation if it should have died in its start.
+  // Called when a daemon is serving again. Throws Violation if it should have crashed during
+  // start-up.
   void served();
 
-  // Deaths at points so far, of which the supervisor tells.
+  // Number of crashes at crash points that the supervisor should have logged so far.
   [[nodiscard]] std::size_t told() const { return met_ - untold_; }
   [[nodiscard]] std::size_t strikes() const { return next_; }
   [[nodiscard]] std::string summary() const;

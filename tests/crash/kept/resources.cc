@@ -81,14 +81,14 @@ std::string Growth::add(Held held, std::size_t clients) {
   const auto grew = [&](const char* what, std::int64_t before, std::int64_t now,
                         std::int64_t slack) -> std::string {
     if (now <= before + slack) return "";
-    return process_ + " had " + std::to_string(before) + ' ' + what + " and has " +
-           std::to_string(now) + "; " + std::to_string(slack) + " more were allowed";
+    return process_ + ": " + what + " grew from " + std::to_string(before) + " to " +
+           std::to_string(now) + "; the allowed increase is " + std::to_string(slack);
   };
   for (const std::string& text :
        {grew("descriptors", first.descriptors, held.descriptors, slack_.descriptors),
         grew("mappings", first.mappings, held.mappings, slack_.mappings),
-        grew("descriptors and mappings of packs", 0, held.of_packs, kMostOfPacks),
-        grew("KB resident", first.resident_kb, held.resident_kb, slack_.resident_kb)}) {
+        grew("pack descriptors and mappings", 0, held.of_packs, kMostOfPacks),
+        grew("RSS (KiB)", first.resident_kb, held.resident_kb, slack_.resident_kb)}) {
     if (!text.empty()) return text;
   }
   return "";
@@ -102,8 +102,8 @@ std::string Growth::summary() const {
         [member](const auto& a, const auto& b) { return a.*member < b.*member; });
     return std::to_string((*low).*member) + ".." + std::to_string((*high).*member);
   };
-  return process_ + ": descriptors besides connections " + range(&Held::descriptors) +
-         ", mappings " + range(&Held::mappings) + ", resident KB " + range(&Held::resident_kb) +
+  return process_ + ": descriptors (excluding connections) " + range(&Held::descriptors) +
+         ", mappings " + range(&Held::mappings) + ", RSS (KiB) " + range(&Held::resident_kb) +
          " (" + std::to_string(samples_.size()) + " samples)";
 }
 

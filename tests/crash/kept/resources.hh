@@ -1,4 +1,4 @@
-// What a process holds, and whether it holds ever more of it.
+// Samples the resource usage of a process from /proc, and detects leaks.
 #pragma once
 
 #include <sys/types.h>
@@ -10,40 +10,41 @@
 namespace vxs::test::kept {
 
 struct Held {
-  // But for those of the history's packs.
+  // The descriptor and mapping counts exclude the history's pack files.
   std::int64_t descriptors = 0;
   std::int64_t mappings = 0;
   std::int64_t resident_kb = 0;
-  // Of what several processes share, the part of this one (PSS).
+  // Proportional set size (PSS).
   std::int64_t proportional_kb = 0;
-  std::int64_t of_packs = 0;  ///< descriptors and mappings of the history's packs
+  std::int64_t of_packs = 0;  ///< Descriptors and mappings of the history's pack files.
 };
 
-// The history has 64 packs that are yet to be joined at most: each a descriptor, a mapping, and
-// that of its index.
+// The history has at most 64 packs awaiting compaction. Each uses a descriptor, a mapping, and a
+// mapping of its index.
 inline constexpr std::int64_t kMostOfPacks = 3 * 64;
 
-// Files below a directory whose path has `part` that the process has open or mapped.
+// Counts the descriptors and mappings of the process whose path contains `substring`.
 std::size_t files_of(pid_t pid, const std::string& part);
 
-// The thread of that name waits for something, which is not the disk.
+// True if the named thread is in interruptible sleep, which excludes waiting for the disk.
 bool sleeps(pid_t pid, const std::string& thread);
 
-// What the session area takes that a supervisor keeps; 0 without one.
+// Memory allocated to the supervisor's session area in KiB, or 0 if there is none.
 std::int64_t session_area_kb(pid_t supervisor);
 
-// From /proc; nothing if there is no such process.
+// Returns nullopt if the process does not exist.
 std::optional<Held> held_by(pid_t pid);
 
-// Each sample against the first.
+// Compares each sample with the first one.
 class Growth {
  public:
-  // What may come on top of the first sample.
+  // `slack` is the growth allowed over the first sample.
   Growth(std::string process, Held slack) : process_(std::move(process)), slack_(slack) {}
 
-  // `clients`: descriptors that are connections, not counted. "" or what grew.
+  // Adds a sample, discounting `clients` descriptors for connections. Returns an error message if a
+  // resource grew by more than the slack, otherwise "".
   std::string add(Held held, std::size_t clients);
-  // "descriptors 12..14 besides connections, mappings 60..61, RSS 9.1..9.3 MB (5 samples)"
+  // Formats the range of each resource and the number of samples.
   [[nodiscard]] std::string summary() const;
 
  private:

@@ -19,7 +19,7 @@ namespace {
 using support::GuestPage;
 using support::kRingSize;
 
-// If whoever rang the bell died before the futex was woken.
+// Bounds the wait, in case the notifying process is killed before it wakes the futex.
 constexpr std::chrono::milliseconds kLongestWait{50};
 
 class EventFd {
@@ -33,7 +33,7 @@ class EventFd {
 
   [[nodiscard]] int fd() const { return fd_; }
   void set() const { (void)eventfd_write(fd_, 1); }
-  // Whether it was set.
+  // Returns true if the eventfd was set.
   [[nodiscard]] bool clear() const {
     eventfd_t value = 0;
     return eventfd_read(fd_, &value) == 0;
@@ -43,8 +43,9 @@ class EventFd {
   int fd_;
 };
 
-// The guest's interrupts as descriptors: a thread waits for the events of its domain. Where a test
-// tells the time there is no thread, because that time would go on while the thread does not run.
+// Turns the guest's event channel notifications into pollable descriptors, using a thread that
+// waits for them. There is no thread under a simulated clock, because simulated time would advance
+// while the thread is not scheduled.
 class Interrupts {
  public:
   Interrupts(fakexen::Machine& machine, std::uint32_t domid) : machine_(machine), domid_(domid) {
@@ -59,7 +60,7 @@ class Interrupts {
   Interrupts(const Interrupts&) = delete;
   Interrupts& operator=(const Interrupts&) = delete;
 
-  // Takes the events that came, unless the thread does.
+  // Checks for new notifications. Does nothing if the thread is handling them.
   void look() const {
     if (thread_.joinable()) return;
     const std::uint32_t rung = machine_.doorbell(domid_);
@@ -68,7 +69,7 @@ class Interrupts {
     writable.set();
   }
 
-  // Each event sets both.
+  // Every notification sets both.
   EventFd readable, writable;
 
  private:
@@ -121,7 +122,7 @@ class RingLink : public Link {
     try {
       sent = guest_.send_some(bytes);
     } catch (const support::WireError&) {
-      throw Violation("the request ring has impossible indices");
+      throw Violation("the request ring has invalid indices");
     }
     full_ = sent < bytes.size();
     return static_cast<long>(sent);
@@ -135,7 +136,7 @@ class RingLink : public Link {
     const GuestPage& page = guest_.page();
     const std::uint32_t consumer = page.get(GuestPage::kRspCons);
     const std::uint32_t count = page.get(GuestPage::kRspProd) - consumer;
-    if (count > kRingSize) throw Violation("the reply ring has impossible indices");
+    if (count > kRingSize) throw Violation("the reply ring has invalid indices");
     if (count == 0) return true;
     for (std::uint32_t i = 0; i < count; ++i) {
       bytes.push_back(page.responses()[(consumer + i) % kRingSize]);
@@ -153,7 +154,7 @@ class RingLink : public Link {
  private:
   void check_error() const {
     const auto error = guest_.page().get(GuestPage::kError);
-    if (error != 0) throw Violation("its ring was frozen with error " + std::to_string(error));
+    if (error != 0) throw Violation("the ring was disabled with error " + std::to_string(error));
   }
 
   fakexen::Machine& machine_;

@@ -1,5 +1,5 @@
-// A guest's ring as what carries a client's bytes. As a real guest it looks at its ring only after
-// an event: who does not signal is found late.
+// A Link over a guest's Xenstore ring. Like a real guest, it checks the ring only after an event
+// channel notification, so a missing notification shows up as a timeout.
 #pragma once
 
 #include <functional>
@@ -10,11 +10,12 @@
 
 namespace vxs::test::kept {
 
-// Told whether the domain dies with it.
+// Called when the client disconnects voluntarily; see Link::before_disconnect().
 using OnDepart = std::function<void(bool dies)>;
 
-// The ring may be used: it was introduced, or connected anew. The link ends before the guest and
-// the machine. Its calls throw Violation for a page no daemon may leave behind.
+// The ring must be ready for use, that is, introduced or reconnected. `machine` and `guest` must
+// outlive the link. The link throws Violation if the daemon leaves the ring page in an invalid
+// state.
 std::unique_ptr<Link> make_ring_link(fakexen::Machine& machine, support::FakeGuest& guest,
                                      OnDepart on_depart);
 

@@ -1,4 +1,4 @@
-// The daemon's end of one guest's ring, for the scripted server.
+// The scripted server's end of a guest's ring.
 #pragma once
 
 #include <string>
@@ -11,8 +11,8 @@ namespace vxs::test::kept {
 
 class ScriptedRing {
  public:
-  // Maps the page and binds the port; `handle` is of Machine::open_handle(). Throws
-  // std::runtime_error.
+  // Maps the ring page and binds the event channel. `handle` comes from Machine::open_handle().
+  // Throws std::runtime_error.
   ScriptedRing(fakexen::Machine& machine, std::uint32_t handle, std::uint32_t domid,
                fakexen::Port remote);
   ~ScriptedRing();
@@ -20,24 +20,24 @@ class ScriptedRing {
   ScriptedRing& operator=(const ScriptedRing&) = delete;
 
   [[nodiscard]] std::uint32_t domid() const { return domain_.domid; }
-  // The domain it was made for is there and not dying.
+  // True if the original domain still exists and is not dying.
   [[nodiscard]] bool lives() const;
-  // It is another one on the same domid, or none.
+  // True if the original domain no longer exists, even if its domid has been reused.
   [[nodiscard]] bool is_of_another_life() const;
 
-  // The guest asks for a fresh ring (A20).
+  // True if the guest has requested a reconnection (A20).
   [[nodiscard]] bool wants_anew() const;
-  // Indices, words and features as at an introduction.
+  // Resets the indices and the error, feature and connection fields, as INTRODUCE does.
   void begin_anew();
   void rebind(fakexen::Port remote);
 
-  // Appends what is there; `silent`: without an event.
+  // Appends the available request bytes. If `silent`, does not notify the guest.
   void receive(std::string& bytes, bool silent);
-  // As much as there is room for.
+  // Writes as many bytes as fit, and returns their number.
   std::size_t send(std::string_view bytes, bool silent);
 
   [[nodiscard]] support::GuestPage& page() { return page_; }
-  // Never lets go of the page.
+  // Makes the destructor leave the page mapped.
   void keep_mapped() { keeps_ = true; }
 
  private:

@@ -18,7 +18,7 @@ namespace {
 using support::Frame;
 using support::zstrings;
 
-const std::string kPerms("b0\0", 3);  // guests may
+const std::string kPerms("b0\0", 3);  // Guests have read and write access.
 
 std::vector<std::string> strings_of(const std::string& payload) {
   std::vector<std::string> result;
@@ -153,7 +153,7 @@ void ScriptedServer::handle(Peer& peer, const Frame& asked) {
   try {
     error = outcome(peer, asked, reply);
   } catch (const std::logic_error&) {
-    error = "EINVAL";  // what it misread is no request
+    error = "EINVAL";  // A malformed request, such as one parsed from corrupted input.
   }
   if (!error.empty()) {
     reply.type = support::kError;
@@ -212,7 +212,8 @@ std::string ScriptedServer::read(Peer& peer, const Frame& asked, Frame& reply) {
   const std::string* value = view.value(path);
   if (asked.tx_id != 0) {
     Transaction& transaction = peer.transactions.at(asked.tx_id);
-    // Only pairs have several writers; each transaction reads them before it writes.
+    // Only the counter pairs have several writers, and every transaction reads them before writing,
+    // so tracking these reads finds all conflicts.
     if (value != nullptr && path.starts_with("/soak/pair/")) transaction.reads[path] = *value;
   }
   if (value == nullptr) return "ENOENT";
@@ -279,7 +280,7 @@ std::string ScriptedServer::unwatch(Peer& peer, const Frame& asked) {
   return peer.watches.erase(strings_of(asked.payload).at(1)) == 1 ? "" : "ENOENT";
 }
 
-// ------------------------------------------------------------------------------------- guests
+// Guests.
 
 ScriptedServer::Peer* ScriptedServer::guest(std::uint32_t domid) {
   for (const auto* peers : {&peers_, &new_peers_}) {
@@ -378,7 +379,7 @@ void ScriptedServer::fire(const std::string& path) {
     }
   }
   if (!again_.empty() && path == again_.front().path) {
-    // Other commits came in between, which this one undoes.
+    // Wait for other commits to advance the counter, so that repeating this one undoes them.
     if (number_of(*store_.value(path)) > number_of(again_.front().argument) + 1) {
       for (const ModelRequest& one : std::exchange(again_, {})) (void)store_.apply(one);
     }

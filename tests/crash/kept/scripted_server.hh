@@ -1,5 +1,5 @@
-// A little Xenstore daemon in this process, which breaks one promise on purpose: the checkers of
-// the soak are held against it.
+// A minimal in-process Xenstore server that injects one kind of fault. Used to test the soak's
+// checkers.
 #pragma once
 
 #include <map>
@@ -16,67 +16,67 @@ namespace vxs::test::kept {
 
 enum class Fault : std::uint8_t {
   kNone,
-  // Each time a promise is broken, and a checker has to see it:
+  // Faults that the checkers must detect.
   kLoseReply,
   kDoubleReply,
   kSwapReplies,
   kWrongRequestId,
   kLoseByte,
-  kHang,   // one client is not served any more
-  kClose,  // one connection
+  kHang,   // Stop serving one client.
+  kClose,  // Close one connection.
   kDropFirstEvent,
   kDropEvent,
-  kStrangeEvent,        // of a watch that nobody set
-  kLoseWrite,           // answered, not done
-  kStaleCounter,        // READ of a number answers the one before
-  kDirtyRead,           // what a transaction writes is seen outside
-  kHalfCommit,          // of the transactions of subtrees
-  kHalfPair,            // of those of pairs
-  kCommitAndRefuse,     // EAGAIN, and done
-  kNoConflicts,         // two commits of the same number
-  kRepeatCommit,        // a commit is done again, later
-  kForgetWatches,       // at a kill
-  kForgetDepths,        // at a kill
-  kForgetTransactions,  // at a kill
-  // Of guests:
-  kNoSignal,    // bytes in the ring without an event, and none follows
-  kFreezeRing,  // without a cause
-  kBadIndices,  // in a ring
-  kKeepNodes,   // of a dead domain
-  kKeepDomain,  // its death is not seen
-  kKeepPage,    // of a dead domain: mapped
+  kStrangeEvent,        // Send an event for a watch that was never registered.
+  kLoseWrite,           // Acknowledge a write without applying it.
+  kStaleCounter,        // Return the previous value of a counter.
+  kDirtyRead,           // Expose a transaction's writes before it commits.
+  kHalfCommit,          // Apply half of a commit to a private subtree.
+  kHalfPair,            // Apply half of a commit to a counter pair.
+  kCommitAndRefuse,     // Apply a commit but return EAGAIN.
+  kNoConflicts,         // Let two commits write the same counter value.
+  kRepeatCommit,        // Apply a commit again later.
+  kForgetWatches,       // Drop watches on a kill.
+  kForgetDepths,        // Drop watch depths on a kill.
+  kForgetTransactions,  // Drop open transactions on a kill.
+  // Faults that affect guests.
+  kNoSignal,    // Stop notifying a guest of new data in its ring.
+  kFreezeRing,  // Disable a ring for no reason.
+  kBadIndices,  // Corrupt a ring's indices.
+  kKeepNodes,   // Keep the nodes of a dead domain.
+  kKeepDomain,  // Miss the death of a domain.
+  kKeepPage,    // Keep a dead domain's page mapped.
   kNoIntroduceEvent,
   kNoReleaseEvent,
   kIgnoreReconnect,
-  kKeepWatches,  // when a ring begins anew
-  kKeepInput,    // when a ring begins anew
-  // These are allowed:
+  kKeepWatches,  // Keep watches across a ring reset.
+  kKeepInput,    // Keep partial input across a ring reset.
+  // Permitted behaviour that the checkers must accept.
   kDoubleEvents,
-  kDoomTransactions,  // at a kill
+  kDoomTransactions,  // Doom open transactions on a kill.
 };
 
 class ScriptedServer {
  public:
-  // Breaks its promise at every `every`-th opportunity.
+  // Injects `fault` at one in every `period` opportunities.
   ScriptedServer(Fault fault, std::uint64_t every);
   ~ScriptedServer();
   ScriptedServer(const ScriptedServer&) = delete;
   ScriptedServer& operator=(const ScriptedServer&) = delete;
 
-  // Guests of this machine may be introduced.
+  // Allows the domains of `machine` to be introduced.
   void serve_guests(fakexen::Machine& machine);
 
-  // From now on; until then it keeps all of them.
+  // Starts injecting the fault. The server behaves correctly until then.
   void begin() { began_ = true; }
-  // A connected client.
+  // Returns the client end of a new connection.
   std::unique_ptr<Link> connect();
-  // Answers what arrived.
+  // Processes all requests received so far.
   void serve();
-  // As if it had been killed and started again; `closing`: volatile connections, what was not
-  // handled is lost.
+  // Simulates a kill and a restart. If `close_sockets`, connections are not preserved and their
+  // unprocessed requests are lost.
   void kill(bool closing);
 
-  // The nodes of a subtree.
+  // Returns the nodes of a subtree.
   [[nodiscard]] StoreDump dump(const std::string& root) const;
   [[nodiscard]] std::uint64_t broken() const { return broken_; }
 
@@ -93,12 +93,12 @@ class ScriptedServer {
   };
   struct Peer {
     int fd = -1;
-    std::unique_ptr<ScriptedRing> ring;  // of a guest
-    bool silent = false;                 // kNoSignal
-    bool kept = false;                   // kKeepDomain
+    std::unique_ptr<ScriptedRing> ring;  // Null for a socket client.
+    bool silent = false;                 // Set by Fault::kNoNotification.
+    bool kept = false;                   // Set by Fault::kKeepDomain.
     bool hangs = false;
     std::string in, out, held;
-    std::map<std::string, Watch> watches;  // by token
+    std::map<std::string, Watch> watches;  // Keyed by token.
     std::map<std::uint32_t, Transaction> transactions;
     std::uint32_t next_tx = 1;
   };
@@ -130,10 +130,10 @@ class ScriptedServer {
   Model store_;
   fakexen::Machine* machine_ = nullptr;
   int events_fd_ = -1;
-  std::uint32_t events_ = 0;  // handle of the device
+  std::uint32_t events_ = 0;  // Handle of the event channel device.
   std::vector<std::unique_ptr<Peer>> peers_, new_peers_;
-  std::vector<ModelRequest> again_;  // kRepeatCommit
-  std::string first_event_;          // token of the watch just set
+  std::vector<ModelRequest> again_;  // The commit to repeat for Fault::kRepeatCommit.
+  std::string first_event_;          // Token of the watch that the current request added.
 };
 
 }  // namespace vxs::test::kept

@@ -22,7 +22,8 @@ ScriptedWorld::ScriptedWorld(Fault fault, std::uint64_t every, bool kept, std::u
   setting.guests = guests;
   setting.kept = kept;
   setting.seed = seed;
-  setting.patience = milliseconds(guests == 0 ? 1500 : 3000);  // a ring holds little
+  // Guests need longer because a ring is small.
+  setting.patience = milliseconds(guests == 0 ? 1500 : 3000);
   setting.root_perms = std::string("b0\0", 3);
   make_nodes(setting.clients + guests);
   server_.begin();
@@ -40,7 +41,7 @@ ScriptedWorld::ScriptedWorld(Fault fault, std::uint64_t every, bool kept, std::u
 
 ScriptedWorld::~ScriptedWorld() { Clock::tell(std::nullopt); }
 
-// Those the soak makes.
+// Creates the same initial nodes as the real soak test.
 void ScriptedWorld::make_nodes(std::size_t clients) {
   const auto link = server_.connect();
   Conversation talk(true, [](const support::Event&) {}, {});
@@ -90,8 +91,9 @@ void ScriptedWorld::compare() {
   while (!crowd_->is_quiet() || (toolstack_ && !toolstack_->is_quiet())) {
     turn();
     if (Clock::now() - begin > milliseconds(5000)) {
-      throw Violation("not quiet: " + (crowd_->is_quiet() ? toolstack_->who_is_not_quiet()
-                                                          : crowd_->who_is_not_quiet()));
+      throw Violation(
+          "timed out waiting for clients to quiesce: " +
+          (crowd_->is_quiet() ? toolstack_->who_is_not_quiet() : crowd_->who_is_not_quiet()));
     }
   }
   for (const auto& client : crowd_->clients()) {
@@ -102,7 +104,7 @@ void ScriptedWorld::compare() {
     const auto a = server_.dump(pair_path(n, 'a')), b = server_.dump(pair_path(n, 'b'));
     const Pair& pair = crowd_->board().pairs[n];
     const auto value = a.begin()->second.value;
-    if (value != b.begin()->second.value) throw Violation("a pair is torn");
+    if (value != b.begin()->second.value) throw Violation("the two counters of a pair differ");
     if (const auto text = pair.judge(value, pair.acknowledged()); !text.empty()) {
       throw Violation(text);
     }

@@ -1,6 +1,6 @@
-// The soak's clients and guests at the scripted server, with kills. Their time is this world's: it
-// goes on by a step with each turn, so that nobody waits, and what they see does not depend on how
-// busy the machine is.
+// Runs the soak's clients and guests against the scripted server, with simulated kills. The clock
+// is simulated and advances by a fixed step per iteration, so tests do not sleep and their results
+// do not depend on machine load.
 #pragma once
 
 #include <chrono>
@@ -17,14 +17,15 @@ namespace vxs::test::kept {
 
 class ScriptedWorld {
  public:
-  // 8 clients at sockets, or 4 and guests.
+  // Uses 8 socket clients, or 4 if there are guests.
   ScriptedWorld(Fault fault, std::uint64_t every, bool kept, std::uint64_t seed,
                 std::size_t guests = 0);
   ~ScriptedWorld();
   ScriptedWorld(const ScriptedWorld&) = delete;
   ScriptedWorld& operator=(const ScriptedWorld&) = delete;
 
-  // Ends with everything compared. "" or the violation.
+  // Runs for `duration` of simulated time and finishes with a full check. Returns the first
+  // violation, or "" if there was none.
   std::string run(std::chrono::milliseconds how_long);
 
   [[nodiscard]] ScriptedServer& server() { return server_; }

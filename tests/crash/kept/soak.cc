@@ -13,8 +13,8 @@ using std::chrono::milliseconds;
 using support::WireClient;
 using support::zstrings;
 
-// A daemon is a young process at each census: when its history has caught up, and has let go of
-// what it read, each has to hold what the first one held.
+// Each full check samples a recently started daemon. Once its history writer has caught up and
+// freed its buffers, it must use about the same resources as the first daemon.
 constexpr milliseconds kHistoryRests{1500};
 constexpr Held kDaemonSlack{.descriptors = 4, .mappings = 16, .resident_kb = 12 << 10};
 constexpr Held kSupervisorSlack{.descriptors = 4, .mappings = 8, .resident_kb = 2 << 10};
@@ -48,7 +48,7 @@ Soak::Soak(const Options& options)
   setting.seed = options.seed;
   setting.patience = std::chrono::seconds(options.patience_s);
   own_connections_ = status_number(client, "connections") - 1;
-  // Guests read and count up what is below it, and have a subtree of their own there.
+  // Guests need access to /soak, which holds the counters and their private subtrees.
   write(client, "/soak", "");
   if (options.guests != 0) {
     (void)ask(client, support::kSetPerms, zstrings({"/soak", "b0"}));
@@ -141,9 +141,9 @@ void Soak::become_quiet() {
   while (!is_quiet()) {
     turn(milliseconds(10), {});
     if (Clock::now() - begin > 2 * crowd_->board().patience) {
-      throw Violation("not all became quiet: " + (crowd_->is_quiet()
-                                                      ? toolstack_->who_is_not_quiet()
-                                                      : crowd_->who_is_not_quiet()));
+      throw Violation(
+          "timed out waiting for clients to quiesce: " +
+          (crowd_->is_quiet() ? toolstack_->who_is_not_quiet() : crowd_->who_is_not_quiet()));
     }
   }
 }
@@ -156,7 +156,7 @@ void Soak::compare_pairs(WireClient& client) {
   for (std::size_t n = 0; n < crowd_->board().pairs.size(); ++n) {
     const std::string a = ask(client, support::kRead, zstrings({pair_path(n, 'a')}));
     const std::string b = ask(client, support::kRead, zstrings({pair_path(n, 'b')}));
-    if (a != b) throw Violation("pair " + std::to_string(n) + " is " + a + " and " + b);
+    if (a != b) throw Violation("pair " + std::to_string(n) + " is torn: " + a + " and " + b);
     const Pair& pair = crowd_->board().pairs[n];
     if (const auto text = pair.judge(a, pair.acknowledged()); !text.empty()) {
       throw Violation("pair " + std::to_string(n) + ": " + text);
@@ -164,7 +164,7 @@ void Soak::compare_pairs(WireClient& client) {
   }
 }
 
-// What of connections and watches is left that nobody has any more?
+// Checks that the daemon has not leaked any connections, watches or transactions.
 void Soak::compare_status(WireClient& client) {
   const Time begin = Clock::now();
   const auto expect = [&](const char* key, std::uint64_t expected) {
@@ -172,7 +172,7 @@ void Soak::compare_status(WireClient& client) {
       const auto number = status_number(client, key);
       if (number == expected) return;
       if (Clock::now() - begin > crowd_->board().patience) {
-        throw Violation("the daemon has " + std::to_string(number) + ' ' + key + ", the clients " +
+        throw Violation("the daemon has " + std::to_string(number) + ' ' + key + "; expected " +
                         std::to_string(expected));
       }
       std::this_thread::sleep_for(milliseconds(5));
@@ -190,17 +190,17 @@ void Soak::let_history_rest() {
     WireClient client(host_.socket_path());
     if (status_number(client, "history-lag") == 0) break;
     if (Clock::now() - begin > 2 * crowd_->board().patience) {
-      throw Violation("the history does not catch up");
+      throw Violation("timed out waiting for the history to catch up");
     }
     std::this_thread::sleep_for(milliseconds(50));
   }
   std::this_thread::sleep_for(kHistoryRests);
-  // On a busy machine it may still be joining packs, or have closed them and not yet given back
-  // what it took.
+  // On a busy machine the history thread may still be compacting packs, or may have closed them but
+  // not yet freed its memory.
   const pid_t pid = host_.daemon().pid();
   while (files_of(pid, "/history.git/objects/") != 0 || !sleeps(pid, "vxs-history")) {
     if (Clock::now() - begin > 2 * crowd_->board().patience) {
-      throw Violation("the history does not come to rest");
+      throw Violation("timed out waiting for the history thread to become idle");
     }
     std::this_thread::sleep_for(milliseconds(50));
   }
@@ -211,7 +211,8 @@ void Soak::sample_resources() {
       crowd_->connected() + (killer_->connected() ? 1 : 0) + (toolstack_ ? 1 : 0);
   const auto add = [clients](Growth& growth, pid_t pid) {
     const auto held = held_by(pid);
-    if (!held) throw std::runtime_error("no process " + std::to_string(pid));
+    if (!held)
+      throw std::runtime_error("cannot read the resource usage of pid " + std::to_string(pid));
     if (const auto text = growth.add(*held, clients); !text.empty()) throw Violation(text);
   };
   add(daemon_growth_, host_.daemon().pid());
@@ -222,13 +223,13 @@ std::string Soak::summary() const {
   const auto& pauses = crowd_->pauses();
   std::string text =
       std::to_string(crowd_->board().kills) + " kills (" + std::to_string(killer_->in_recovery()) +
-      " of them in recovery) in " +
+      " during recovery) in " +
       std::to_string(std::chrono::duration_cast<std::chrono::seconds>(duration_).count()) + " s, " +
       std::to_string(options_.clients) + " clients and " + std::to_string(options_.guests) +
-      " guests, " + std::to_string(censuses_) + " full comparisons\n" + crowd_->statistics() +
-      "\nlongest wait for an answer at each kill: " + distribution(pauses.longest()) +
-      (toolstack_ ? "; of guests: " + distribution(crowd_->guest_pauses().longest()) : "") +
-      "\nfrom a kill to the next answer of all: " + distribution(pauses.restarts()) + '\n' +
+      " guests, " + std::to_string(censuses_) + " full checks\n" + crowd_->statistics() +
+      "\nlongest wait for a reply per kill: " + distribution(pauses.longest()) +
+      (toolstack_ ? "; guests: " + distribution(crowd_->guest_pauses().longest()) : "") +
+      "\ntime from kill to recovery: " + distribution(pauses.restarts()) + '\n' +
       daemon_growth_.summary();
   if (toolstack_) text += '\n' + toolstack_->statistics();
   if (options_.supervised) text += '\n' + supervisor_growth_.summary();

@@ -1,4 +1,5 @@
-// Load, kills and, from time to time, a census: everybody rests, and all is compared.
+// The main loop of the soak test. Runs the load and the kills, and periodically quiesces all
+// clients for a full check of the store and of resource usage.
 #pragma once
 
 #include <chrono>
@@ -19,15 +20,15 @@ namespace vxs::test::kept {
 
 class Soak {
  public:
-  // Starts the daemon and makes the nodes. Throws std::runtime_error.
+  // Starts the daemon and creates the initial nodes. Throws std::runtime_error.
   explicit Soak(const Options& options);
 
-  // Throws Violation, and std::runtime_error for what else went wrong.
+  // Throws Violation if a check fails, and std::runtime_error for any other failure.
   void run();
 
-  // Killer::points().
+  // See Killer::verify_crash_points().
   [[nodiscard]] std::string points() const { return killer_->points(); }
-  // Several lines.
+  // Returns a multi-line report.
   [[nodiscard]] std::string summary() const;
   [[nodiscard]] std::string output() const { return host_.output(); }
 
@@ -44,7 +45,7 @@ class Soak {
   Options options_;
   std::unique_ptr<support::FakeMachine> machine_;
   Host host_;
-  std::uint64_t own_connections_ = 0;  // of the daemon: dom0's kernel
+  std::uint64_t own_connections_ = 0;  // Connections that the daemon starts with (the dom0 kernel).
   std::unique_ptr<Toolstack> toolstack_;
   std::unique_ptr<Crowd> crowd_;
   std::unique_ptr<Killer> killer_;

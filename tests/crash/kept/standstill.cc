@@ -15,7 +15,7 @@ namespace vxs::test::kept {
 namespace {
 
 [[noreturn]] void fail(const std::string& what) {
-  throw std::runtime_error("a process is to stand still: " + what);
+  throw std::runtime_error("cannot stop process at crash point: " + what);
 }
 
 }  // namespace
@@ -26,7 +26,7 @@ Standstill::Standstill(pid_t pid, std::string program, std::vector<std::uint64_t
   if (ptrace(PTRACE_SEIZE, pid, nullptr, options) != 0) fail(std::strerror(errno));
   if (who == Who::kItself && !set_crash_point(pid, program_, places_)) {
     let_go();
-    fail("its memory cannot be written");
+    fail("cannot write to its memory");
   }
 }
 
@@ -35,7 +35,7 @@ Standstill::~Standstill() { let_go(); }
 bool Standstill::reached() {
   if (stopped_) return true;
   for (int status = 0; waitpid(pid_, &status, WNOHANG | __WALL) == pid_;) {
-    if (!WIFSTOPPED(status)) fail("it ended");
+    if (!WIFSTOPPED(status)) fail("the process exited");
     const int event = status >> 16;
     if (event == PTRACE_EVENT_FORK) {
       set_in_child();
@@ -52,16 +52,16 @@ void Standstill::set_in_child() {
   (void)ptrace(PTRACE_GETEVENTMSG, pid_, nullptr, &message);
   const auto child = static_cast<pid_t>(message);
   int status = 0;
-  if (waitpid(child, &status, __WALL) != child || !WIFSTOPPED(status)) fail("its child ended");
+  if (waitpid(child, &status, __WALL) != child || !WIFSTOPPED(status)) fail("its child exited");
   const bool set = set_crash_point(child, program_, places_);
   (void)ptrace(PTRACE_DETACH, child, nullptr, nullptr);
-  if (!set) fail("its child's memory cannot be written");
+  if (!set) fail("cannot write to its child's memory");
 }
 
 void Standstill::let_go() {
   int status = 0;
   if (!stopped_) {
-    if (ptrace(PTRACE_INTERRUPT, pid_, nullptr, nullptr) != 0) return;  // it is gone
+    if (ptrace(PTRACE_INTERRUPT, pid_, nullptr, nullptr) != 0) return;  // The process has exited.
     if (waitpid(pid_, &status, __WALL) != pid_ || !WIFSTOPPED(status)) return;
   }
   if (who_ == Who::kItself) (void)clear_crash_point(pid_, program_, places_);

@@ -1,4 +1,5 @@
-// A process that stands still at a crash point: so that another one can be ended just then.
+// Uses ptrace to stop a process at a crash point, so that a test can kill another process at
+// exactly that moment.
 #pragma once
 
 #include <sys/types.h>
@@ -9,22 +10,23 @@
 
 namespace vxs::test::kept {
 
-// One thread, the one that made it; the process is a child of ours that nobody waits for meanwhile.
+// Must be used only by the thread that created it. The traced process must be our child, and no
+// other code may wait for it while it is traced.
 class Standstill {
  public:
   enum class Who : std::uint8_t {
-    kItself,    // stands still when it comes by
-    kNewChild,  // the next child it forks dies of SIGTRAP when it comes by; nobody stands still
+    kItself,    // The process stops when it reaches the point.
+    kNewChild,  // The next child that it forks dies of SIGTRAP at the point.
   };
   // Throws std::runtime_error if the process cannot be traced.
   Standstill(pid_t pid, std::string program, std::vector<std::uint64_t> places, Who who);
-  // It goes on, and does so wherever it comes by.
+  // Disarms the point and resumes the process.
   ~Standstill();
   Standstill(const Standstill&) = delete;
   Standstill& operator=(const Standstill&) = delete;
 
-  // Does not wait. True once it stands there, or has the child. Throws std::runtime_error if it
-  // ended.
+  // Returns true once the process has stopped at the point, or has forked the child. Does not
+  // block. Throws std::runtime_error if the process has exited.
   [[nodiscard]] bool reached();
 
  private:

@@ -18,8 +18,8 @@ using support::Frame;
 using support::GuestPage;
 using support::zstrings;
 
-// Two domids for each guest. The soak's clients name 1 to 9 in permissions, from which the domids
-// of dead domains go (C16).
+// Each guest alternates between two domids. They must not overlap 1 to 9, which the clients use in
+// permission lists, because a dead domain is removed from all such lists (C16).
 constexpr std::uint32_t kFirstDomid = 100;
 constexpr std::uint32_t kReconnectFeature = 1;  // A19
 const std::string kIntroduced = "@introduceDomain", kReleased = "@releaseDomain";
@@ -48,7 +48,7 @@ Toolstack::Toolstack(const ToolstackSetting& setting, fakexen::Machine& machine,
     guest.domid = kFirstDomid + 2 * static_cast<std::uint32_t>(n);
     guests_.push_back(std::move(guest));
   }
-  // With a depth, an event says of whom it tells (D18).
+  // With a depth, the event path includes the domid (D18).
   for (const std::string& special : {kIntroduced, kReleased}) {
     ask_ok(support::kWatch,
            basic_ ? zstrings({special, special}) : zstrings({special, special, "1"}), {});
@@ -67,7 +67,7 @@ Toolstack::Guest* Toolstack::of_domid(std::uint32_t domid) {
   return domid < kFirstDomid || n >= guests_.size() ? nullptr : &guests_[n];
 }
 
-// ------------------------------------------------------------------------------ conversation
+// Communication with the daemon.
 
 void Toolstack::ask_ok(std::uint32_t type, std::string payload, std::function<void()> then) {
   talk_.ask(type, std::move(payload), 0, [then = std::move(then)](const Frame& reply) {
@@ -77,7 +77,7 @@ void Toolstack::ask_ok(std::uint32_t type, std::string payload, std::function<vo
   });
 }
 
-// Somebody came, or went; who of them is not said, and one event may be of several.
+// The event does not identify the domain, and one event may cover several domains.
 void Toolstack::on_basic_event(const std::string& special) {
   const auto seen = std::find(first_events_.begin(), first_events_.end(), special);
   if (seen == first_events_.end()) return first_events_.push_back(special);
@@ -89,7 +89,7 @@ void Toolstack::on_basic_event(const std::string& special) {
 void Toolstack::on_event(const support::Event& event) {
   if (event.path == event.token) {
     if (basic_) on_basic_event(event.token);
-    return;  // the first, of the watch itself
+    return;  // This is the initial event, or an event without a domid.
   }
   const bool known = event.token == kIntroduced || event.token == kReleased;
   const auto domid = known && event.path.starts_with(event.token + '/')
@@ -97,9 +97,10 @@ void Toolstack::on_event(const support::Event& event) {
                          : -1;
   Guest* const guest = domid < 0 ? nullptr : of_domid(static_cast<std::uint32_t>(domid));
   if (guest == nullptr) {
-    throw Violation("an event of no guest's: " + event.path + " " + event.token);
+    throw Violation("watch event for an unknown domain: " + event.path + " " + event.token);
   }
-  // A late one of its other domid says nothing of what is owed now; it was no violation either.
+  // A late event for the guest's other domid is not a violation, but does not count as the expected
+  // event.
   if (event.token == kIntroduced && guest->domid == domid) guest->owes_introduction.reset();
   if (event.token == kReleased &&
       (guest->domid == domid || guest->past_domid == static_cast<std::uint32_t>(domid))) {
@@ -133,7 +134,7 @@ void Toolstack::turn(Time now) {
     }
     talk(now);
   } catch (const Violation& violation) {
-    throw Violation("the toolstack: " + std::string(violation.what()) + "\nIts last exchanges:\n" +
+    throw Violation("toolstack: " + std::string(violation.what()) + "\nRecent messages:\n" +
                     talk_.history());
   }
 }
@@ -145,7 +146,7 @@ milliseconds Toolstack::idle() const {
   return milliseconds(busy ? 1 : 50);
 }
 
-// ------------------------------------------------------------------------------------- lives
+// Domain lifecycle.
 
 void Toolstack::enter(Guest& guest, Phase phase, Time now, std::uint64_t longest_ms) {
   guest.phase = phase;
@@ -184,22 +185,22 @@ std::string Toolstack::late(const Guest& guest, Time from, Time now) const {
   if (is_late(guest.since)) {
     switch (guest.phase) {
       case Phase::kForgetting:
-        return past + " is dead and still introduced";
+        return past + " is dead but still introduced";
       case Phase::kAbsent:
         return "the page of a dead domain is still mapped: " + domain;
       case Phase::kReconnecting:
-        return domain + " asked to connect anew, and nothing happened (A20)";
+        return domain + " requested a reconnection, but the daemon ignored it (A20)";
       case Phase::kIntroducing:
       case Phase::kReleasing:
-        return "no answer of what was asked for " + domain;
+        return "no reply to the toolstack's request for " + domain;
       case Phase::kUsable:
       case Phase::kUsed:
       case Phase::kShutDown:
         break;
     }
   }
-  if (is_late(guest.owes_introduction)) return "no " + kIntroduced + " of " + domain;
-  if (is_late(guest.owes_release)) return "no " + kReleased + " of " + past;
+  if (is_late(guest.owes_introduction)) return "no " + kIntroduced + " event for " + domain;
+  if (is_late(guest.owes_release)) return "no " + kReleased + " event for " + past;
   return "";
 }
 
@@ -213,7 +214,7 @@ void Toolstack::forget(Guest& guest, Time now) {
               if (reply.payload == std::string("F\0", 2)) {
                 enter(guest, Phase::kAbsent, Clock::now(), 20);
               } else if (reply.payload != std::string("T\0", 2)) {
-                return std::string("expected was T or F");
+                return std::string("expected T or F");
               }
               return std::string();
             });
@@ -225,13 +226,13 @@ void Toolstack::make(Guest& guest, Time now) {
   std::memcpy(handle.data(), &number, sizeof number);
   const auto made = machine_.create_domain(guest.domid, handle);
   if (!made && made.error() == EEXIST) {
-    guest.due = now + milliseconds(2);  // still dying
+    guest.due = now + milliseconds(2);  // The previous domain with this domid is still dying.
     return;
   }
   checked(made, "create_domain");
   count(counts_.lives);
   guest.ring = std::make_unique<support::FakeGuest>(machine_, guest.domid);
-  // As init-dom0less leaves it for its guests (A21).
+  // Sometimes start in the state that init-dom0less leaves its guests in (A21).
   if (below(8) == 0) guest.ring->page().set(GuestPage::kConnection, 1);
   enter(guest, Phase::kIntroducing, now);
   guest.owes_introduction = now;
@@ -245,12 +246,12 @@ void Toolstack::introduce(Guest& guest, bool anew) {
   });
 }
 
-// What it owned is there, or is not: a channel that was found closed is a death where Xen numbers
-// no lives.
+// Removes the guest's nodes after a soft reset. They may or may not still exist: if Xen does not
+// provide unique domain IDs, the daemon treats a closed event channel as the death of the domain.
 void Toolstack::tidy_up(Guest& guest) {
   talk_.ask(support::kDirectory, zstrings({root_of(guest.client)}), 0,
             [this, &guest](const Frame& reply) {
-              if (reply.is_error()) return std::string("the root is gone");
+              if (reply.is_error()) return std::string("the guest's root node is missing");
               std::istringstream names(reply.payload);
               for (std::string name; std::getline(names, name, '\0');) {
                 if (name == "beat") continue;
@@ -261,12 +262,12 @@ void Toolstack::tidy_up(Guest& guest) {
             });
 }
 
-// Of whoever had this subtree before, root and beat are left and nothing else.
+// Checks that only the root and the heartbeat node remain from the subtree's previous owner.
 void Toolstack::look_around(Guest& guest) {
   talk_.ask(support::kDirectory, zstrings({root_of(guest.client)}), 0, [](const Frame& reply) {
     return !reply.is_error() && reply.payload == zstrings({"beat"})
                ? ""
-               : "nodes of a dead domain are left, or others are not";
+               : "nodes of a dead domain remain, or the heartbeat node is missing";
   });
   talk_.ask(support::kRead, zstrings({beat_path(guest.client)}), 0,
             [this, &guest](const Frame& reply) {
@@ -274,7 +275,7 @@ void Toolstack::look_around(Guest& guest) {
               const auto number = reply.is_error() ? -1 : number_of(reply.payload);
               if (number < 0 ||
                   !board_.beats[guest.client].found(static_cast<std::uint64_t>(number), now)) {
-                return std::string("that is no beat that this guest had");
+                return std::string("unexpected heartbeat value for this guest");
               }
               enter(guest, Phase::kUsable, now);
               return std::string();
@@ -284,23 +285,25 @@ void Toolstack::look_around(Guest& guest) {
 std::unique_ptr<Link> Toolstack::connect(std::size_t client) {
   Guest& guest = guests_.at(client - first_);
   if (guest.phase != Phase::kUsable) return nullptr;
-  // No event of a later life may hide that one is missing.
+  // Wait for the expected events, so that the events of a later domain cannot mask a lost one.
   if (guest.owes_introduction || guest.owes_release) return nullptr;
   const GuestPage& page = guest.ring->page();
-  if (page.get(GuestPage::kConnection) != 0) throw Violation("it is not connected (A21)");
+  if (page.get(GuestPage::kConnection) != 0)
+    throw Violation("the ring is not in the connected state (A21)");
   if (!basic_ && (page.get(GuestPage::kFeatures) & kReconnectFeature) == 0) {
-    throw Violation("its page does not have the features any more (A19)");
+    throw Violation("the ring page has lost its feature bits (A19)");
   }
   enter(guest, Phase::kUsed, Clock::now());
   return make_ring_link(machine_, *guest.ring, [this, &guest](bool dies) { depart(guest, dies); });
 }
 
-// ------------------------------------------------------------------------------------- leaving
+// Guest disconnection.
 
 void Toolstack::depart(Guest& guest, bool dies) {
   const Time now = Clock::now();
   if (!dies) return reconnect(guest, now);
-  // A C daemon still answers what waited for it when a ring is introduced anew (F3).
+  // No soft reset with C xenstored: after a repeated INTRODUCE it still replies to requests that
+  // were pending (F3).
   const auto dice = below(basic_ ? 4 : 5);
   if (dice == 4) return soft_reset(guest, now);
   guest.owes_release = now;
@@ -342,7 +345,8 @@ void Toolstack::destroy(Guest& guest, Time now) {
   checked(machine_.destroy(std::span(&domid, 1)), "destroy");
   if (below(2) == 0) {
     ++counts_.reused;
-    // A C daemon that nobody told of the death takes the next one for the same (no handles).
+    // C xenstored does not compare domain handles. Until it has noticed the death, it would mistake
+    // the new domain for the old one.
     if (!basic_) return enter(guest, Phase::kAbsent, now, 40);
   } else {
     guest.domid = kFirstDomid + ((guest.domid - kFirstDomid) ^ 1U);
@@ -350,7 +354,7 @@ void Toolstack::destroy(Guest& guest, Time now) {
   enter(guest, Phase::kForgetting, now);
 }
 
-// The domain stays, and is introduced again as if it were another (F6).
+// The domain keeps running, and is introduced again as if it were a new one (F6).
 void Toolstack::release(Guest& guest, Time now) {
   count(counts_.released);
   enter(guest, Phase::kReleasing, now);
@@ -362,16 +366,16 @@ void Toolstack::release(Guest& guest, Time now) {
   });
 }
 
-// --------------------------------------------------------------------------------------- rest
+// Status.
 
 std::string Toolstack::statistics() const {
   return "guests: " + std::to_string(counts_.lives) + " domains, " +
-         std::to_string(counts_.reused) + " of them on the domid of the one before; " +
+         std::to_string(counts_.reused) + " with a reused domid; " +
          std::to_string(counts_.destroyed) + " destroyed, " + std::to_string(counts_.shut_down) +
-         " of them shut down before, " + std::to_string(counts_.released) + " released; " +
-         std::to_string(counts_.reconnected) + " rings connected anew, " +
-         std::to_string(counts_.reintroduced) + " introduced anew; " +
-         std::to_string(counts_.while_down) + " of all these while there was no daemon";
+         " of those after a shutdown, " + std::to_string(counts_.released) + " released; " +
+         std::to_string(counts_.reconnected) + " rings reconnected, " +
+         std::to_string(counts_.reintroduced) + " reintroduced; " +
+         std::to_string(counts_.while_down) + " operations while the daemon was down";
 }
 
 bool Toolstack::is_quiet() const {
@@ -387,10 +391,10 @@ std::string Toolstack::who_is_not_quiet() const {
     return "guest " + std::to_string(guest.client) + ", domain " + std::to_string(guest.domid) +
            ", phase " + std::to_string(static_cast<int>(guest.phase)) +
            (guest.owes_introduction ? ", no " + kIntroduced : "") +
-           (guest.owes_release ? ", no " + kReleased : "") + "\nThe toolstack's exchanges:\n" +
+           (guest.owes_release ? ", no " + kReleased : "") + "\nRecent toolstack messages:\n" +
            talk_.history();
   }
-  return "the toolstack waits for an answer\n" + talk_.history();
+  return "the toolstack is waiting for a reply\n" + talk_.history();
 }
 
 }  // namespace vxs::test::kept

@@ -1,8 +1,9 @@
-// The guests of a soak as domains, and the toolstack they have: domains are made and introduced,
-// shut down, die and are released; their domids come again at once or later; rings begin anew, by
-// the guest's own handshake (A20) or by a new introduction (F3). What the daemon does with each is
-// checked: nothing of a dead domain is left for the next one, and @introduceDomain and
-// @releaseDomain tell of all.
+// A simulated toolstack that manages the domains of the soak's guests. It creates, introduces,
+// shuts down, destroys and releases domains, and reuses their domids either immediately or later.
+// Rings are reset by the guest's reconnection handshake (A20) or by a repeated INTRODUCE (F3).
+//
+// The toolstack checks that a new domain inherits nothing from a dead one, and that
+// @introduceDomain and @releaseDomain fire for every domain.
 #pragma once
 
 #include <memory>
@@ -19,75 +20,80 @@
 namespace vxs::test::kept {
 
 struct ToolstackSetting {
-  std::size_t first = 0;  // number of the first guest among the clients
+  std::size_t first = 0;  // Client index of the first guest.
   std::size_t guests = 0;
   std::uint64_t seed = 1;
-  // The daemon may be a C xenstored (4.17): special events do not say of whom they tell, pages have
-  // no features, rings are not introduced anew, and a domid comes again once its end is noticed.
+  // Use only what C xenstored 4.17 supports: special watch events carry no domid, ring pages have
+  // no feature bits, INTRODUCE is not repeated, and a domid is reused only after the daemon has
+  // noticed that the domain died.
   bool basic = false;
 };
 
 class Toolstack {
  public:
-  // That it sets itself.
+  // Number of watches that the toolstack registers.
   static constexpr std::size_t kWatches = 2;
 
-  // `connect`: a connection of its own, privileged, which is kept. The harness made what the
-  // guests' subtrees begin with. Machine and board outlive it, and it outlives the links.
+  // `connect` must return a privileged connection that survives kills. The caller must create each
+  // guest's root and heartbeat node. `machine` and `shared` must outlive the toolstack, which must
+  // outlive the links that it returns.
   Toolstack(const ToolstackSetting& setting, fakexen::Machine& machine, Board& board,
             const Connect& connect);
   ~Toolstack();
 
-  // The ring of the guest with this number among the clients; null until it may be used.
+  // Returns a link to the ring of the guest with this client index, or null if the ring is not
+  // ready yet.
   std::unique_ptr<Link> connect(std::size_t client);
 
-  // What is due now. Throws Violation with its own last exchanges.
+  // Performs any work that is due. Throws Violation with the toolstack's transcript.
   void turn(Time now);
   [[nodiscard]] int fd() const { return link_->fd(); }
-  // How long nothing is due.
+  // How long the caller may wait before the next call to run_once().
   [[nodiscard]] std::chrono::milliseconds idle() const;
 
-  // Every guest is there, and all events of their coming and going came.
+  // True if every guest is connected and all expected special watch events have arrived.
   [[nodiscard]] bool is_quiet() const;
-  // Who is not, with the last exchanges.
+  // Describes a guest that has not quiesced, with the toolstack's transcript.
   [[nodiscard]] std::string who_is_not_quiet() const;
 
   struct Counts {
-    std::uint64_t lives = 0, reused = 0;  // domains; of them on the domid of the one before
+    // Domains created, and how many reused their predecessor's domid.
+    std::uint64_t lives = 0, reused = 0;
     std::uint64_t destroyed = 0, shut_down = 0, released = 0;
-    std::uint64_t reconnected = 0, reintroduced = 0;  // rings
-    std::uint64_t while_down = 0;                     // of all these, while there was no daemon
+    std::uint64_t reconnected = 0, reintroduced = 0;  // Ring resets.
+    std::uint64_t while_down = 0;  // Operations performed while the daemon was down.
   };
   [[nodiscard]] const Counts& counts() const { return counts_; }
   [[nodiscard]] std::string statistics() const;
 
  private:
   enum class Phase : std::uint8_t {
-    kForgetting,   // another domid comes next, once the daemon knows that the old one is gone
-    kAbsent,       // no domain yet
-    kIntroducing,  // requests are under way
-    kUsable,       // no client is there yet
+    kForgetting,   // Waiting for the daemon to notice that the old domain is gone.
+    kAbsent,       // The domain has not been created yet.
+    kIntroducing,  // INTRODUCE or its follow-up requests are in flight.
+    kUsable,       // The ring is ready, but the client has not connected yet.
     kUsed,
-    kReconnecting,  // the guest asked for a fresh ring
-    kShutDown,      // and not destroyed yet
+    kReconnecting,  // The guest has requested a reconnection.
+    kShutDown,      // Shut down but not yet destroyed.
     kReleasing,
   };
   struct Guest {
     std::size_t client = 0;
     Phase phase = Phase::kAbsent;
-    Time since{};  // in this phase
+    Time since{};  // Time at which the guest entered this phase.
     Time due{};
     std::uint32_t domid = 0;
-    std::uint32_t past_domid = 0;  // of kForgetting
+    std::uint32_t past_domid = 0;  // Domid of the most recently destroyed or released domain.
     std::unique_ptr<support::FakeGuest> ring;
-    // Special events that have to come, and since when.
+    // Set while a special watch event is expected, to the time at which the wait began.
     std::optional<Time> owes_introduction, owes_release;
-    bool asks = false;  // IS_DOMAIN_INTRODUCED is under way
+    bool asks = false;  // IS_DOMAIN_INTRODUCED is in flight.
   };
 
   void talk(Time now);
   void act(Guest& guest, Time now);
-  // "" unless something is late, not counting the time before `from`.
+  // Returns an error message if an operation or event is overdue, otherwise "". Time before `from`
+  // does not count.
   [[nodiscard]] std::string late(const Guest& guest, Time from, Time now) const;
   void enter(Guest& guest, Phase phase, Time now, std::uint64_t longest_ms = 0);
   void depart(Guest& guest, bool dies);
@@ -115,7 +121,8 @@ class Toolstack {
   std::vector<Guest> guests_;
   std::uint64_t handles_ = 0;
   std::unique_ptr<Link> link_;
-  std::vector<std::string> first_events_;  // of its own watches, that came
+  // Tokens of the toolstack's watches whose initial event has arrived.
+  std::vector<std::string> first_events_;
   Conversation talk_;
   Counts counts_;
 };

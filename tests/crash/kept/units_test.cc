@@ -1,4 +1,4 @@
-// The soak's parts by themselves.
+// Unit tests for the components of the soak test.
 #include <gtest/gtest.h>
 
 #include <string>
@@ -22,7 +22,7 @@ class KeptConversation : public testing::Test {
  protected:
   void ask(std::uint32_t type, const std::string& expected) {
     talk_.ask(type, zstrings({"/a"}), 0, [expected](const Frame& reply) {
-      return reply.payload == expected ? std::string() : "expected was " + expected;
+      return reply.payload == expected ? std::string() : "expected " + expected;
     });
   }
   void send_all() { talk_.left(talk_.leaving(at(0)).size(), at(0)); }
@@ -35,7 +35,7 @@ class KeptConversation : public testing::Test {
   Conversation talk_{false, [this](const support::Event& event) { events_.push_back(event); }, {}};
 };
 
-TEST_F(KeptConversation, TakesRepliesInOrderAndEventsBetween) {
+TEST_F(KeptConversation, AcceptsOrderedRepliesWithInterleavedEvents) {
   ask(support::kRead, "1");
   ask(support::kWrite, kOk);
   send_all();
@@ -47,21 +47,21 @@ TEST_F(KeptConversation, TakesRepliesInOrderAndEventsBetween) {
   EXPECT_EQ(events_, (std::vector<support::Event>{{"/a", "t"}}));
 }
 
-TEST_F(KeptConversation, SeesAnotherOrderWithRequestIdZeroByWhatIsAnswered) {
+TEST_F(KeptConversation, DetectsReorderingByPayloadWhenRequestIdIsZero) {
   ask(support::kRead, "1");
   ask(support::kRead, "2");
   send_all();
   EXPECT_THROW(reply(support::kRead, "2"), Violation);
 }
 
-TEST_F(KeptConversation, SeesAReplyThatNobodyAskedFor) {
+TEST_F(KeptConversation, DetectsUnsolicitedReply) {
   ask(support::kRead, "1");
   send_all();
   reply(support::kRead, "1");
   EXPECT_THROW(reply(support::kRead, "1"), Violation);
 }
 
-TEST_F(KeptConversation, SeesAReplyToWhatWasNotSentWhole) {
+TEST_F(KeptConversation, DetectsReplyToPartiallySentRequest) {
   talk_.split_next(17, at(100));
   ask(support::kRead, "1");
   EXPECT_EQ(talk_.leaving(at(0)).size(), 17U);
@@ -72,7 +72,7 @@ TEST_F(KeptConversation, SeesAReplyToWhatWasNotSentWhole) {
   EXPECT_THROW(reply(support::kRead, "1"), Violation);
 }
 
-TEST_F(KeptConversation, SendsTheRestOfASplitRequest) {
+TEST_F(KeptConversation, SendsRemainderOfSplitRequest) {
   talk_.split_next(3, at(100));
   ask(support::kRead, "1");
   ask(support::kRead, "2");
@@ -88,7 +88,7 @@ TEST_F(KeptConversation, SendsTheRestOfASplitRequest) {
   EXPECT_EQ(talk_.unanswered(), 0U);
 }
 
-TEST_F(KeptConversation, SeesAnotherTypeAnotherTransactionAndAnotherId) {
+TEST_F(KeptConversation, DetectsMismatchedTypeRequestIdOrTransactionId) {
   ask(support::kRead, "1");
   send_all();
   EXPECT_THROW(reply(support::kDirectory, "1"), Violation);
@@ -96,13 +96,13 @@ TEST_F(KeptConversation, SeesAnotherTypeAnotherTransactionAndAnotherId) {
   EXPECT_THROW(talk_.arrived(encode({support::kRead, 0, 3, "1"}), at(1)), Violation);
 }
 
-TEST_F(KeptConversation, SeesBytesThatAreNoFrameAndEventsThatAreNone) {
+TEST_F(KeptConversation, DetectsMalformedFramesAndEvents) {
   EXPECT_THROW(talk_.arrived(std::string(16, 'x'), at(0)), Violation);
   Conversation other(false, [](const support::Event&) {}, {});
   EXPECT_THROW(other.arrived(encode({support::kWatchEvent, 0, 0, "/a"}), at(0)), Violation);
 }
 
-TEST_F(KeptConversation, ShowsItsLastExchangesAndWhatIsUnanswered) {
+TEST_F(KeptConversation, TranscriptShowsRecentMessagesAndPendingRequests) {
   ask(support::kRead, "1");
   ask(support::kMkdir, "1");
   send_all();
@@ -115,7 +115,7 @@ TEST_F(KeptConversation, ShowsItsLastExchangesAndWhatIsUnanswered) {
   EXPECT_NE(history.find("unanswered: MKDIR"), std::string::npos) << history;
 }
 
-TEST(KeptPair, CountsOkOnceAndEagainNotAtAll) {
+TEST(KeptPair, CountsSuccessfulCommitsOnceAndIgnoresEagain) {
   Pair pair;
   for (int n = 0; n < 3; ++n) pair.commit_sent();
   EXPECT_EQ(pair.judge("3", 0), "");
@@ -129,7 +129,7 @@ TEST(KeptPair, CountsOkOnceAndEagainNotAtAll) {
   EXPECT_THROW(pair.committed(1), Violation);
 }
 
-TEST(KeptPair, AllowsForAnUnknownEnd) {
+TEST(KeptPair, AllowsEitherValueWhenOutcomeIsUnknown) {
   Pair pair;
   pair.commit_sent();
   pair.forgotten();
@@ -138,7 +138,7 @@ TEST(KeptPair, AllowsForAnUnknownEnd) {
   EXPECT_NE(pair.judge("2", 0), "");
 }
 
-TEST(KeptBeat, GoesOnOnlyAfterAllHeard) {
+TEST(KeptBeat, AdvancesOnlyAfterAllWatchersObserveValue) {
   const Time zero{};
   Beat beat;
   EXPECT_TRUE(beat.may_go_on());
@@ -154,23 +154,23 @@ TEST(KeptBeat, GoesOnOnlyAfterAllHeard) {
   beat.acknowledged(zero + milliseconds(20));
   EXPECT_FALSE(beat.may_go_on());
   EXPECT_NE(beat.late(zero, zero + milliseconds(31), milliseconds(10)), "");
-  // The daemon was not there until then.
+  // Time during which the daemon was down does not count.
   EXPECT_EQ(beat.late(zero + milliseconds(21), zero + milliseconds(31), milliseconds(10)), "");
   beat.heard("w1.1", 1);
   EXPECT_TRUE(beat.may_go_on());
   EXPECT_EQ(beat.late(zero, zero + milliseconds(31), milliseconds(10)), "");
 }
 
-TEST(KeptPauses, AreFromTheKillToTheAnswerAndTheLongestCounts) {
+TEST(KeptPauses, RecordsLongestWaitAndRecoveryTimePerKill) {
   const auto at = [](int ms) { return Time{} + milliseconds(ms); };
   Pauses pauses;
-  pauses.answered(at(0), at(90));  // no kill
+  pauses.answered(at(0), at(90));  // Ignored: there has been no kill.
   pauses.killed(at(100));
   pauses.answered(at(99), at(103));
-  pauses.killed(at(104));  // in recovery: the same pause
+  pauses.killed(at(104));  // A kill during recovery extends the same pause.
   pauses.answered(at(50), at(108));
   pauses.served(at(107));
-  pauses.answered(at(109), at(150));  // asked of the new one
+  pauses.answered(at(109), at(150));  // Ignored: sent after the daemon recovered.
   pauses.killed(at(200));
   pauses.served(at(202));
   pauses.finish();
@@ -178,8 +178,8 @@ TEST(KeptPauses, AreFromTheKillToTheAnswerAndTheLongestCounts) {
   EXPECT_EQ(pauses.restarts(), (std::vector<double>{7, 2}));
 }
 
-TEST(KeptGrowth, SeesWhatGrowsBeyondTheSlack) {
-  Growth growth("it", {.descriptors = 2, .mappings = 10, .resident_kb = 100});
+TEST(KeptGrowth, DetectsGrowthBeyondSlack) {
+  Growth growth("process", {.descriptors = 2, .mappings = 10, .resident_kb = 100});
   EXPECT_EQ(growth.add({10, 50, 1000}, 4), "");
   EXPECT_EQ(growth.add({16, 60, 1100}, 8), "");
   EXPECT_NE(growth.add({16, 50, 1000}, 4), "");

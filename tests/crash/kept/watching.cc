@@ -16,7 +16,8 @@ using support::zstrings;
 constexpr std::size_t kMostWatches = 6;
 constexpr std::size_t kRemembered = 400;
 
-// Levels below `path`, or nothing if it is not there or below (D1, D2).
+// Returns how many levels `changed` is below `path`, or nullopt if it is outside that subtree (D1,
+// D2).
 std::optional<std::uint32_t> levels_below(const std::string& path, const std::string& changed) {
   if (changed == path) return 0;
   if (!changed.starts_with(path + '/')) return std::nullopt;
@@ -34,7 +35,7 @@ void Watching::ask_something(Conversation& talk, bool may_reset) {
   if (watches_.size() < 2 || (watches_.size() < kMostWatches && below(2) == 0)) return set(talk);
   const auto which =
       std::next(watches_.begin(), static_cast<std::ptrdiff_t>(below(watches_.size())));
-  if (which->second.asked_only || !which->second.any) return;  // wait for it
+  if (which->second.asked_only || !which->second.any) return;  // The watch is not established yet.
   if (below(2) == 0) return set_again(talk, which->first);
   remove(talk, which);
 }
@@ -49,15 +50,16 @@ void Watching::set(Conversation& talk) {
               .kills = board_.kills,
               .since = {}};
   if (below(4) == 0) {
-    watch.path = "/soak/still/s" + std::to_string(below(50));  // never there
+    watch.path = "/soak/still/s" + std::to_string(below(50));  // This path never exists.
     if (depths_ && below(2) == 0) watch.depth = below(3);
   } else {
-    // Often one's own: that event comes with the reply to the write.
+    // Often watch the client's own heartbeat, whose event arrives together with the reply to the
+    // write.
     watch.owner = below(4) == 0 ? client_ : below(board_.beats.size());
     watch.path = beat_path(*watch.owner);
     const auto dice = below(4);
     if (dice < 2) watch.path = root_of(*watch.owner);
-    // The beat is one level below its root.
+    // The heartbeat node is one level below the client's root.
     if (depths_ && below(2) == 0) watch.depth = dice < 2 ? 1 : 0;
   }
   std::string payload = zstrings({watch.path, token});
@@ -104,7 +106,7 @@ void Watching::remove(Conversation& talk, Watches::iterator which) {
 
 void Watching::reset(Conversation& talk) {
   for (const auto& [token, watch] : watches_) {
-    if (watch.asked_only) return;  // another time
+    if (watch.asked_only) return;  // Skip the reset while a WATCH is in flight.
   }
   for (auto at = watches_.begin(); at != watches_.end();) at = retire(at);
   talk.ask(support::kResetWatches, zstrings({""}), 0,
@@ -119,7 +121,7 @@ void Watching::read_beat(Conversation& talk, const std::string& token, std::size
              const auto number = reply.is_error() ? -1 : number_of(reply.payload);
              if (number < 0 || static_cast<std::uint64_t>(number) < least ||
                  static_cast<std::uint64_t>(number) > beat.highest()) {
-               return "expected was a number from " + std::to_string(least) + " to " +
+               return "expected a number from " + std::to_string(least) + " to " +
                       std::to_string(beat.highest());
              }
              beat.heard(token, static_cast<std::uint64_t>(number));
@@ -133,7 +135,7 @@ std::string Watching::explain(const Event& event, const Watch& watch) const {
   if (!watch.owner && *levels != 0) return "never changed";
   if (watch.depth && *levels > *watch.depth) {
     return "is " + std::to_string(*levels) + " levels below " + watch.path +
-           ", and the watch's depth is " + std::to_string(*watch.depth);
+           ", but the watch's depth is " + std::to_string(*watch.depth);
   }
   return "";
 }
@@ -142,20 +144,21 @@ void Watching::on_event(const Event& event, Conversation& talk) {
   const auto found = watches_.find(event.token);
   if (found == watches_.end()) {
     if (std::find(retired_.begin(), retired_.end(), event.token) != retired_.end()) return;
-    throw Violation("an event of a watch that was never set: " + event.path + " " + event.token);
+    throw Violation("event for a watch that was never registered: " + event.path + " " +
+                    event.token);
   }
   Watch& watch = found->second;
   if (std::string text = explain(event, watch); !text.empty()) {
-    throw Violation("an event of watch " + event.token + " came for " + event.path + ", which " +
-                    text);
+    throw Violation("watch " + event.token + " fired for " + event.path + ", which " + text);
   }
-  // What came before it may be of a change that was in flight.
+  // Events for changes that were already in flight may precede the initial event.
   const bool first = !watch.any && event.path == watch.path;
   if (first) {
     watch.any = true;
     --owed_;
   }
-  // Only an event of the beat itself leads to a READ: no other may hide that one is missing.
+  // Read the heartbeat only for the initial event or an event on the heartbeat node itself, so that
+  // other events cannot mask a lost one.
   if (watch.owner && (first || event.path == beat_path(*watch.owner))) {
     read_beat(talk, event.token, *watch.owner);
   }
@@ -165,7 +168,7 @@ std::string Watching::late(Time from, Time now) const {
   for (const auto& [token, watch] : watches_) {
     if (!watch.asked_only && !watch.any && now - std::max(from, watch.since) > board_.patience) {
       return "watch " + token + " on " + watch.path +
-             " was acknowledged, and its first event did not come";
+             " was acknowledged, but its initial event did not arrive";
     }
   }
   return "";

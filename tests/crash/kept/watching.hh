@@ -1,5 +1,6 @@
-// The watches of one client: on beats of others (exact, or on a subtree with and without a depth),
-// and short ones on what never changes, which get their first event and no other.
+// The watch workload of one client. It watches heartbeats, either directly or through the owner's
+// subtree, with and without a depth. It also watches paths that never change, which must produce
+// only the initial event.
 #pragma once
 
 #include <deque>
@@ -15,25 +16,27 @@ namespace vxs::test::kept {
 
 class Watching {
  public:
-  // `depths`: WATCH takes a depth here.
+  // `use_watch_depth` is true if the daemon supports the depth argument of WATCH.
   Watching(std::size_t client, bool depths, Board& board, std::uint64_t seed);
 
-  // One or two requests: WATCH, the same again, UNWATCH, RESET_WATCHES.
-  // `may_reset`: no transaction is open, which RESET_WATCHES would end (B11).
+  // Queues up to two requests: a new or duplicate WATCH, UNWATCH, or RESET_WATCHES. `may_reset`
+  // must be false while a transaction is open, because RESET_WATCHES would end it (B11).
   void ask_something(Conversation& talk, bool may_reset);
-  // Throws Violation for an event that no watch explains.
+  // Throws Violation if the event does not match a watch.
   void on_event(const support::Event& event, Conversation& talk);
 
-  // Every watch had its first event.
+  // True if every watch has received its initial event.
   [[nodiscard]] bool is_settled() const { return owed_ == 0; }
-  // "" unless a first event is late, not counting the time before `from`.
+  // Returns an error message if an initial event is overdue, otherwise "". Time before `from` does
+  // not count.
   [[nodiscard]] std::string late(Time from, Time now) const;
 
   void disconnected();
   [[nodiscard]] std::size_t count() const { return watches_.size(); }
 
   struct Counts {
-    std::uint64_t set = 0, survived = 0;  // found set after a kill
+    // `survived` counts the times a watch was confirmed to exist after a kill.
+    std::uint64_t set = 0, survived = 0;
   };
   [[nodiscard]] const Counts& counts() const { return counts_; }
 
@@ -41,13 +44,13 @@ class Watching {
   struct Watch {
     std::string path;
     std::optional<std::uint32_t> depth;
-    std::optional<std::size_t> owner;  // whose beat it watches
-    bool asked_only = true;            // not acknowledged yet
-    bool any = false;                  // had an event
-    std::uint64_t kills = 0;           // when it was set
+    std::optional<std::size_t> owner;  // The client whose heartbeat is watched.
+    bool asked_only = true;            // The WATCH request has not been acknowledged yet.
+    bool any = false;                  // The initial event has arrived.
+    std::uint64_t kills = 0;           // Kill count when the watch was added.
     Time since;
   };
-  using Watches = std::map<std::string, Watch>;  // by token
+  using Watches = std::map<std::string, Watch>;  // Keyed by token.
 
   void set(Conversation& talk);
   void set_again(Conversation& talk, const std::string& token);
@@ -63,9 +66,10 @@ class Watching {
   Board& board_;
   std::mt19937_64 random_;
   Watches watches_;
-  std::deque<std::string> retired_;  // their events may still be on the way (B10)
+  // Tokens of removed watches, whose events may still be in flight (B10).
+  std::deque<std::string> retired_;
   std::uint64_t serial_ = 0;
-  std::size_t owed_ = 0;  // first events
+  std::size_t owed_ = 0;  // Number of watches still waiting for their initial event.
   Counts counts_;
 };
 
