@@ -1,14 +1,15 @@
-# Markers for the judge (harness/markers.py says their form), and waiting.
+# Helpers for reporting results and for polling. harness/markers.py defines the marker format.
 # shellcheck shell=dash
 
-# Sets `now`, in hundredths of a second. Without another process: each costs much in emulation.
+# Sets `now` to the uptime in hundredths of a second. Uses only shell built-ins, because starting a
+# process is slow under emulation.
 read_clock() {
   read -r now _ </proc/uptime
   now=${now%.*}${now#*.}
 }
 
-# seconds HUNDREDTHS
-seconds() {
+# format_seconds HUNDREDTHS
+format_seconds() {
   local fraction=$(($1 % 100 + 100))
   echo "$(($1 / 100)).${fraction#1}"
 }
@@ -16,40 +17,40 @@ seconds() {
 mark() {
   local now
   read_clock
-  echo "@vxs $(seconds "$now") $*"
+  echo "@vxs $(format_seconds "$now") $*"
 }
 
-# check NAME COMMAND…: reports whether the command succeeded, and how long it took.
+# check NAME COMMAND...: runs the command and reports its result and duration.
 check() {
-  local name=$1 now begin status=0
+  local name=$1 now start elapsed status=0
   shift
   read_clock
-  begin=$now
+  start=$now
   "$@" || status=$?
   read_clock
-  begin=$(seconds $((now - begin)))
+  elapsed=$(format_seconds $((now - start)))
   if [ "$status" -eq 0 ]; then
-    mark "check $name ok ($begin s)"
+    mark "check $name ok ($elapsed s)"
   else
-    mark "check $name FAILED (status $status after $begin s)"
+    mark "check $name FAILED (status $status after $elapsed s)"
   fi
   return "$status"
 }
 
-# text NAME: sends standard input to the judge as a file.
-text() { sed "s|^|@vxs-text $1 |"; }
+# send_text NAME: sends standard input to the harness as the text NAME.
+send_text() { sed "s|^|@vxs-text $1 |"; }
 
-# within SECONDS COMMAND…: repeats the command every `pause` (default 1) seconds until it succeeds
-# or the time is over.
+# within SECONDS COMMAND...: retries the command every $interval seconds (default 1) until it
+# succeeds or SECONDS have elapsed.
 within() {
-  local now end=$(($1 * 100))
+  local now deadline=$(($1 * 100))
   shift
   read_clock
-  end=$((now + end))
+  deadline=$((now + deadline))
   until "$@"; do
     read_clock
-    [ "$now" -lt "$end" ] || return 1
-    sleep "${pause:-1}"
+    [ "$now" -lt "$deadline" ] || return 1
+    sleep "${interval:-1}"
   done
 }
 

@@ -1,4 +1,4 @@
-# Brings up what a distribution's boot would: file systems, device links, modules.
+# Minimal system set-up for dom0: file systems, /dev links and kernel modules.
 # shellcheck shell=dash
 
 mount -t proc proc /proc
@@ -8,7 +8,7 @@ mount -t tmpfs run /run
 mkdir -p /run/lock /run/xen /run/xenstored /run/xen-hotplug /dev/pts /dev/shm
 mount -t devpts devpts /dev/pts
 mount -t tmpfs shm /dev/shm
-# The hot-plug script for disks takes its lock by way of /dev/stdin; there is no udev to make these.
+# The block hotplug script uses /dev/stdin for locking, and there is no udev to create these links.
 ln -s /proc/self/fd /dev/fd
 for link in 0:stdin 1:stdout 2:stderr; do
   ln -s "/proc/self/fd/${link%:*}" "/dev/${link#*:}"

@@ -1,5 +1,5 @@
-# What an operator of this dom0 does: the daemon, the console daemon, guests, questions to guests.
-# Every client has a time limit: one that waits for a dead daemon must not stop the test.
+# Helpers for controlling the daemon, xenconsoled and guests from dom0. Clients run with a timeout,
+# so that a dead daemon cannot hang the test.
 # shellcheck shell=dash disable=SC2154
 
 xs() {
@@ -10,17 +10,17 @@ xs() {
 xl() { timeout -s KILL 90 /usr/sbin/xl "$@"; }
 
 daemon_pid() { tr -d ' \n' <"$daemon_pid_file"; }
-# The daemon proper, where the pid file names its supervisor.
+# Prints the pid of vxenstored itself. The pid file holds the pid of its supervisor.
 supervised_pid() {
   local pid
   pid=$(daemon_pid)
   cut -d ' ' -f 1 "/proc/$pid/task/$pid/children"
 }
 daemon_alive() { kill -0 "$(daemon_pid)" 2>/dev/null; }
-daemon_answers() { xs read / >/dev/null 2>&1; }
+daemon_responds() { xs read / >/dev/null 2>&1; }
 start_daemon() {
   $daemon_command >/var/log/daemon.log 2>&1 </dev/null &
-  within 40 daemon_answers || {
+  within 40 daemon_responds || {
     cat /var/log/daemon.log
     return 1
   }
@@ -37,22 +37,22 @@ restart_consoled() {
   start_consoled
 }
 
-console() { echo "/var/log/xen/console/guest-$1.log"; }
-console_says() { grep -q "$2" "$(console "$1")" 2>/dev/null; }
+console_log() { echo "/var/log/xen/console/guest-$1.log"; }
+console_contains() { grep -q "$2" "$(console_log "$1")" 2>/dev/null; }
 domid() { xl domid "$1" 2>/dev/null; }
-tree_of() { echo "/local/domain/$1"; }
+domain_path() { echo "/local/domain/$1"; }
 exists() { xs exists "$1" 2>/dev/null; }
 connected() { [ "$(xs read "$1/state")" = 4 ]; }
 
-# make_disk FILE: an image that begins with a sentence for the guest to read.
+# make_disk FILE: creates a disk image that starts with a line for the guest to read.
 make_disk() {
   dd if=/dev/zero of="$1" bs=1M count=4 2>/dev/null
   printf 'written by dom0\n' | dd of="$1" conv=notrunc 2>/dev/null
 }
-disk_holds() { dd if="$1" bs=512 skip=8 count=1 2>/dev/null | grep -q "^$2"; }
+disk_contains() { dd if="$1" bs=512 skip=8 count=1 2>/dev/null | grep -q "^$2"; }
 
-# configure NAME [DISK_IMAGE]: writes the guest's xl configuration to /tmp/NAME.cfg.
-configure() {
+# write_config NAME [DISK_IMAGE]: writes the guest's xl configuration to /tmp/NAME.cfg.
+write_config() {
   {
     echo "name = '$1'"
     echo "type = 'pv'"
@@ -66,58 +66,64 @@ configure() {
   } >"/tmp/$1.cfg"
 }
 
-# create NAME [DISK_IMAGE]: starts a guest and waits until its own tests are over.
-create() {
-  configure "$@"
-  rm -f "$(console "$1")"
+# create_guest NAME [DISK_IMAGE]: starts a guest and waits until its probe (guest/probe.c) is done.
+create_guest() {
+  write_config "$@"
+  rm -f "$(console_log "$1")"
   xl create "/tmp/$1.cfg" || return
-  pause=2 within 150 console_says "$1" '^guest ready' || {
-    tail -n 30 "$(console "$1")"
+  interval=2 within 150 console_contains "$1" '^guest ready' || {
+    tail -n 30 "$(console_log "$1")"
     return 1
   }
 }
 
-# ensure NAME [DISK_IMAGE]: the guest of that name, created if it does not run.
-ensure() {
+# ensure_guest NAME [DISK_IMAGE]: creates the guest unless it already exists.
+ensure_guest() {
   domid "$1" >/dev/null && return
   [ $# -lt 2 ] || make_disk "$2"
-  create "$@"
+  create_guest "$@"
 }
 
-# ask NAME QUESTION: the guest's answer (guest/answer), by way of its ring in both directions.
-ask() {
+# guest_request NAME REQUEST: sends a request to the guest's agent (guest/agent) through Xenstore
+# and prints the reply. This exercises the guest's ring in both directions.
+guest_request() {
   local data
-  data=$(tree_of "$(domid "$1")")/data
-  xs write "$data/question" "$2" || return
-  within 30 answered "$data" "$2" || {
-    echo "no answer from $1 to: $2" >&2
+  data=$(domain_path "$(domid "$1")")/data
+  xs write "$data/request" "$2" || return
+  within 30 has_reply "$data" "$2" || {
+    echo "timed out waiting for $1 to reply to '$2'" >&2
     return 1
   }
-  xs read "$data/answer" | sed "s|^$2: ||"
+  xs read "$data/reply" | sed "s|^$2: ||"
 }
-answered() { xs read "$1/answer" 2>/dev/null | grep -q "^$2: "; }
-answers() { [ "$(ask "$1" "$2")" = "$3" ]; }
+has_reply() { xs read "$1/reply" 2>/dev/null | grep -q "^$2: "; }
+# expect_reply NAME REQUEST REPLY
+expect_reply() { [ "$(guest_request "$1" "$2")" = "$3" ]; }
 
-# What a guest and its back-ends have in the store, but for what it is asked and answers: trees DOMID.
-trees() { xs ls -fp / | grep -E "/($1|0)/" | grep -v '/data/'; }
-# same_trees DOMID FILE: as they were when the file was written.
-same_trees() {
-  trees "$1" >/tmp/trees
-  [ -s /tmp/trees ] && diff "$2" /tmp/trees
+# list_nodes DOMID: lists the nodes of the guest and of dom0, including the backends. Nodes below
+# data/ are omitted, because they carry the test's requests and replies.
+list_nodes() { xs ls -fp / | grep -E "/($1|0)/" | grep -v '/data/'; }
+# nodes_unchanged DOMID FILE: checks that the output of list_nodes still equals FILE.
+nodes_unchanged() {
+  list_nodes "$1" >/tmp/current-nodes
+  [ -s /tmp/current-nodes ] && diff "$2" /tmp/current-nodes
 }
 
-# attach NAME NUMBER DEVICE: a disk to a running guest, and bytes in both directions. xl tells the
-# tool stack's side; the two kernels' drivers do the rest over Xenstore.
-attach() {
+# attach_disk NAME NUMBER DEVICE: attaches a disk to a running guest and transfers data in both
+# directions. xl creates the initial nodes, and the frontend and backend drivers then negotiate over
+# Xenstore. NUMBER makes the request unique.
+attach_disk() {
   make_disk "/tmp/$3.img"
   xl block-attach "$1" "file:/tmp/$3.img,$3,w" &&
-    answers "$1" "disk $2 $3" 'written by dom0' &&
-    within 10 disk_holds "/tmp/$3.img" 'written by the guest'
+    expect_reply "$1" "disk $2 $3" 'written by dom0' &&
+    within 10 disk_contains "/tmp/$3.img" 'written by the guest'
 }
 
-# gone DOMID: neither the hypervisor nor the store knows it; `history` will ask for its life.
-gone() {
-  not xl list "$1" >/dev/null 2>&1 && not exists "$(tree_of "$1")" && echo "$1" >/tmp/gone
+# domain_gone DOMID: checks that the domain no longer exists in the hypervisor or in the store, and
+# records its domid for the history scenario.
+domain_gone() {
+  not xl list "$1" >/dev/null 2>&1 && not exists "$(domain_path "$1")" &&
+    echo "$1" >/tmp/last-destroyed
 }
 destroy_all() {
   local id name

@@ -32,7 +32,7 @@ static void require(bool ok, const char* action) {
   exit(1);
 }
 
-static void put(xs_transaction_t transaction, const char* path, const char* value) {
+static void write_node(xs_transaction_t transaction, const char* path, const char* value) {
   require(xs_write(xs, transaction, path, value, (unsigned)strlen(value)), "write a node");
 }
 
@@ -57,7 +57,7 @@ static xs_transaction_t fill(int slot) {
   for (int i = 0; i < kWrites; ++i) {
     char path[512];
     snprintf(path, sizeof path, "%s/%0*d/%d", subtree(slot), kPadding, 0, i);
-    put(transaction, path, "");
+    write_node(transaction, path, "");
   }
   return transaction;
 }
@@ -69,21 +69,21 @@ int main(int argc, char** argv) {
   require(xs != NULL, "connect to Xenstore");
   char counter[256];
   snprintf(counter, sizeof counter, "%s/commits", root);
-  put(XBT_NULL, counter, "0");
+  write_node(XBT_NULL, counter, "0");
 
   unsigned commits = 0;
   do {
     xs_transaction_t transactions[kTransactions];
-    for (int slot = 0; slot < kTransactions; ++slot) put(XBT_NULL, subtree(slot), "");
+    for (int slot = 0; slot < kTransactions; ++slot) write_node(XBT_NULL, subtree(slot), "");
     for (int slot = 0; slot < kTransactions; ++slot) transactions[slot] = fill(slot);
-    if (commits == 0) put(XBT_NULL, kControl, "ready");
+    if (commits == 0) write_node(XBT_NULL, kControl, "ready");
     while (control_is("ready")) usleep(kPollUs);
     for (int slot = 0; slot < kTransactions; ++slot) {
       require(xs_transaction_end(xs, transactions[slot], false), "commit a transaction");
       require(xs_rm(xs, XBT_NULL, subtree(slot)), "remove a subtree");  // for the node quota
       char text[16];
       snprintf(text, sizeof text, "%u", ++commits);
-      put(XBT_NULL, counter, text);
+      write_node(XBT_NULL, counter, text);
       usleep(kCommitIntervalUs);
     }
   } while (control_is("run"));

@@ -1,4 +1,4 @@
-"""A root file system in memory, and its form that kernels unpack at boot (cpio, "newc")."""
+"""Builds a root file system in memory and writes it as an initramfs (cpio "newc" format)."""
 
 import re
 import stat
@@ -8,13 +8,13 @@ from pathlib import Path, PurePosixPath
 from .errors import SetupError
 
 LIBRARY_DIRECTORIES = ["usr/lib/x86_64-linux-gnu", "lib/x86_64-linux-gnu", "usr/lib", "lib64"]
-MERGED = {"bin", "sbin", "lib", "lib64"}
+USR_MERGED_DIRECTORIES = {"bin", "sbin", "lib", "lib64"}
 NEEDED = re.compile(r"\(NEEDED\).*\[(.*)\]")
 INTERPRETER = re.compile(r"program interpreter: (.*)\]")
 
 
-def elf_needs(data, path):
-    """Names of the libraries an ELF file asks for, and its loader; nothing for other files."""
+def elf_dependencies(data, path):
+    """Returns an ELF file's needed libraries and its interpreter, or ([], None) for other files."""
     if not data.startswith(b"\x7fELF"):
         return [], None
     dump = subprocess.run(
@@ -27,23 +27,30 @@ def elf_needs(data, path):
     return NEEDED.findall(dump), loader.group(1) if loader else None
 
 
-def merged(path):
-    """The path with /bin, /lib and so on as what they are links to: the kernel unpacks in order."""
+def usr_merged(path):
+    """Maps /bin, /sbin, /lib and /lib64 to their locations under /usr.
+
+    These directories are symbolic links in the image, and the kernel unpacks members in order, so a
+    member cannot be created through a link whose target does not exist yet.
+    """
     path = PurePosixPath(path)
-    if MERGED.intersection(path.parts[1:2]):
+    if USR_MERGED_DIRECTORIES.intersection(path.parts[1:2]):
         return PurePosixPath("/usr") / path.relative_to("/")
     return path
 
 
 class Archive:
-    """Files by absolute path. Libraries come from `tree` where it has them, else from the host."""
+    """The contents of an image, keyed by absolute path.
+
+    Shared libraries are taken from the package tree if present, and otherwise from the host.
+    """
 
     def __init__(self, tree):
         self.roots = [tree.root, Path("/")]
         self.entries = {}
 
     def directory(self, path):
-        path = merged(path)
+        path = usr_merged(path)
         for part in [*reversed(path.parents), path]:
             if part != PurePosixPath("/"):
                 self.entries.setdefault(str(part), (stat.S_IFDIR | 0o755, b""))
@@ -56,23 +63,23 @@ class Archive:
         self.data(path, content.encode(), mode)
 
     def data(self, path, content, mode=0o644):
-        path = merged(path)
+        path = usr_merged(path)
         self.directory(path.parent)
         self.entries[str(path)] = (stat.S_IFREG | mode, content)
 
     def add(self, source, path, mode=None):
-        """A file, and if it is a program, the libraries it needs."""
+        """Adds a file and, if it is an ELF file, its interpreter and shared libraries."""
         source = Path(source)
         if not source.is_file():
-            raise SetupError(f"{source} is missing")
+            raise SetupError(f"cannot add {source} to the image: no such file")
         data = source.read_bytes()
-        path = merged(path)
+        path = usr_merged(path)
         self.directory(path.parent)
         permissions = source.stat().st_mode & 0o755 if mode is None else mode
         self.entries[str(path)] = (stat.S_IFREG | permissions, data)
-        libraries, loader = elf_needs(data, source)
-        if loader and str(merged(loader)) not in self.entries:
-            self.add(self._from_roots(loader), loader)
+        libraries, loader = elf_dependencies(data, source)
+        if loader and str(usr_merged(loader)) not in self.entries:
+            self.add(self._find_file(loader), loader)
         for name in libraries:
             self.library(name)
 
@@ -82,40 +89,40 @@ class Archive:
             self.add(self._find_library(name), path)
 
     def add_tree(self, source, path):
-        """A directory with all that is in it; symbolic links stay links."""
-        for found in sorted(Path(source).rglob("*")):
-            inside = f"{path}/{found.relative_to(source)}"
-            if found.is_symlink():
-                self.link(inside, str(found.readlink()))
-            elif found.is_dir():
-                self.directory(inside)
+        """Adds a directory recursively, preserving symbolic links."""
+        for entry in sorted(Path(source).rglob("*")):
+            destination = f"{path}/{entry.relative_to(source)}"
+            if entry.is_symlink():
+                self.link(destination, str(entry.readlink()))
+            elif entry.is_dir():
+                self.directory(destination)
             else:
-                self.add(found, inside)
+                self.add(entry, destination)
 
-    def _from_roots(self, path):
+    def _find_file(self, path):
         for root in self.roots:
-            found = root / path.lstrip("/")
-            if found.is_file():
-                return found
-        raise SetupError(f"{path} is neither in the packages nor on this machine")
+            candidate = root / path.lstrip("/")
+            if candidate.is_file():
+                return candidate
+        raise SetupError(f"cannot find {path} in the unpacked packages or on the host")
 
     def _find_library(self, name):
         for root in self.roots:
             for directory in LIBRARY_DIRECTORIES:
                 if (root / directory / name).is_file():
                     return root / directory / name
-        raise SetupError(f"library {name} is neither in the packages nor on this machine")
+        raise SetupError(f"cannot find library {name} in the unpacked packages or on the host")
 
     def write(self, path):
         with open(path, "wb") as out:
             for number, name in enumerate(sorted(self.entries), 1):
                 mode, data = self.entries[name]
-                self._record(out, number, mode, name.lstrip("/"), data)
-            self._record(out, 0, 0, "TRAILER!!!", b"")
+                self._write_member(out, number, mode, name.lstrip("/"), data)
+            self._write_member(out, 0, 0, "TRAILER!!!", b"")
 
     @staticmethod
-    def _record(out, inode, mode, name, data):
-        """One member: a header of thirteen hexadecimal numbers, name and data padded to words."""
+    def _write_member(out, inode, mode, name, data):
+        """Writes a header of 13 hexadecimal fields, then the name and data, padded to 4 bytes."""
         encoded = name.encode() + b"\0"
         fields = [inode, mode, 0, 0, 1, 0, len(data), 0, 0, 0, 0, len(encoded), 0]
         header = b"070701" + b"".join(b"%08X" % field for field in fields) + encoded

@@ -1,4 +1,4 @@
-"""The three daemons that dom0 can run, and what each brings into dom0's file system."""
+"""The three daemons that dom0 can run, with their command lines and files."""
 
 import subprocess
 import tempfile
@@ -10,53 +10,56 @@ from .packages import XEN
 
 XEN_BIN = f"/usr/lib/xen-{XEN}/bin"
 PID_FILE = "/run/xen/xenstored.pid"
-# What a daemon without journal cannot pass: the first asks for survival, the second for history.
-ONLY_OURS = ["kill9", "history"]
-# What asks for this build beside the daemon that dom0 begins with, and back.
-WITH_OURS = ["swap"]
+# Scenarios that the stock daemons cannot pass, because they need crash recovery or the history.
+VXENSTORED_ONLY = ["kill9", "history"]
+# Scenarios that need the vxenstored binaries even if dom0 starts with a stock daemon.
+NEEDS_VXENSTORED_FILES = ["swap"]
 
 
 @dataclass
 class Daemon:
-    """How dom0 starts it: `command` goes into the background by itself and writes PID_FILE."""
+    """A daemon to run in dom0. `command` must daemonise and write PID_FILE."""
 
     name: str
     command: str
-    files: dict = field(default_factory=dict)  # path in dom0 → path on this machine
+    files: dict = field(default_factory=dict)  # Maps paths in dom0 to paths on the host.
 
 
-def stock(name, program, files):
+def stock_daemon(name, program, files):
     return Daemon(name, f"{XEN_BIN}/{program} --pid-file {PID_FILE}", files)
 
 
-def our_files(build, vxenstored, vxs):
-    """From a build directory, or from wherever the two options say."""
+def vxenstored_files(build, vxenstored, vxs):
+    """Locates vxenstored and vxs. Explicit paths take precedence over the build directory."""
     files = {
         "/usr/sbin/vxenstored": Path(vxenstored or build / "daemon/vxenstored"),
         "/usr/bin/vxs": Path(vxs or build / "tools/vxs"),
     }
     for path in files.values():
         if not path.is_file():
-            raise SetupError(f"{path} is not there: build vxenstored and vxs, or use --vxenstored")
+            raise SetupError(
+                f"cannot find {path}: build vxenstored and vxs, or use --vxenstored and --vxs"
+            )
     return files
 
 
-# As systemd/vxenstored.service starts it. The path keeps the shell from its own setpriv, which knows less.
+# Drops all capabilities, as systemd/vxenstored.service does. The absolute path bypasses busybox's
+# built-in setpriv, which lacks some of these options.
 WITHOUT_CAPABILITIES = "/usr/bin/setpriv --no-new-privs --inh-caps=-all --bounding-set=-all"
 
 
-def ours(files):
+def vxenstored_daemon(files):
     return Daemon(
         "vxs", f"{WITHOUT_CAPABILITIES} /usr/sbin/vxenstored --pid-file {PID_FILE}", files
     )
 
 
 def install(daemon, archive):
-    """Adds the daemon's files; without debugging information, which would only cost boot time."""
+    """Adds the daemon's files to the image, stripped to reduce the boot time."""
     with tempfile.TemporaryDirectory(prefix="vxs-xen-") as scratch:
         for path, source in daemon.files.items():
             stripped = Path(scratch) / Path(path).name
-            done = subprocess.run(["strip", "-o", stripped, source], check=False)
-            if done.returncode != 0:
-                raise SetupError(f"strip {source} failed")
+            result = subprocess.run(["strip", "-o", stripped, source], check=False)
+            if result.returncode != 0:
+                raise SetupError(f"cannot strip {source}")
             archive.add(stripped, path, 0o755)

@@ -1,5 +1,5 @@
-"""The one error that is nobody's failed test."""
+"""The exception that distinguishes set-up problems from test failures."""
 
 
 class SetupError(Exception):
-    """The emulation could not be prepared: no network, no package, no such file. Exit code 2."""
+    """Set-up failed, for example because a package or file is missing. `run` exits with 2."""

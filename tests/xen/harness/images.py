@@ -1,4 +1,4 @@
-"""What is inside the two initramfs images: dom0's, and the guests', which lies in dom0's."""
+"""Builds the initramfs images for dom0 and the guests. dom0's image contains the guest image."""
 
 import subprocess
 import tempfile
@@ -12,18 +12,18 @@ HERE = Path(__file__).resolve().parent.parent
 TOOLS = [f"/usr/bin/xenstore-{verb}" for verb in "chmod exists list ls read rm watch write".split()]
 DOM0_PROGRAMS = ["libxl-save-helper", "lsevtchn", "oxenstored", "xen-init-dom0", "xenconsoled"]
 DOM0_PROGRAMS += ["xenstore-control", "xenstored", "xl"]
-# In the order in which they are loaded.
+# Modules are loaded in this order.
 DOM0_MODULES = ["xen-privcmd", "xenfs", "xen-evtchn", "xen-gntdev", "xen-gntalloc", "xen-blkback"]
 DOM0_MODULES += ["loop", "xen-netback", "llc", "stp", "bridge"]
-# The hot-plug script for disks wants these real: busybox's differ in options and in locking.
+# The block hotplug script needs the full versions; busybox's differ in options and in locking.
 DOM0_FROM_HOST = ["/usr/bin/bash", "/usr/bin/flock", "/usr/sbin/losetup"]
-# What takes the capabilities from the daemon.
+# Used to start vxenstored without capabilities.
 DOM0_FROM_HOST += ["/usr/bin/setpriv"]
 GUEST_MODULES = ["xen-blkfront", "xen-netfront", "xen-evtchn", "xen-gntdev", "xen-gntalloc"]
 
 
 def base(tree):
-    """A system that busybox can bring up, for either image."""
+    """Returns the minimal busybox system that both images are based on."""
     archive = Archive(tree)
     for path in "dev etc mnt proc root run sys tmp usr/bin usr/sbin var/lib var/log".split():
         archive.directory(f"/{path}")
@@ -40,12 +40,13 @@ def base(tree):
     return archive
 
 
-def finish(archive, tree):
-    """A link for each of busybox's commands that has no program of its own."""
+def add_busybox_links(archive, tree):
+    """Adds a link for each busybox applet that the image has no separate program for."""
     busybox = tree.file("/bin/busybox")
-    listed = subprocess.run([busybox, "--list"], capture_output=True, text=True, check=True)
-    for command in listed.stdout.split():
-        if not any(f"/usr/{place}/{command}" in archive.entries for place in ("bin", "sbin")):
+    applets = subprocess.run([busybox, "--list"], capture_output=True, text=True, check=True)
+    for command in applets.stdout.split():
+        paths = (f"/usr/bin/{command}", f"/usr/sbin/{command}")
+        if not any(path in archive.entries for path in paths):
             archive.link(f"/usr/bin/{command}", "busybox")
     return archive
 
@@ -62,9 +63,11 @@ def add_compiled(archive, source, *libraries):
         program = Path(scratch) / name
         command = ["cc", "-O1", "-Wall", "-Wextra", "-o", str(program)]
         command += [str(HERE / source), *(f"-l{library}" for library in libraries)]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            raise SetupError(f"{source} does not compile (libxen-dev?):\n{done.stderr}")
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        if result.returncode != 0:
+            raise SetupError(
+                f"cannot compile {source} (is libxen-dev installed?):\n{result.stderr}"
+            )
         archive.add(program, f"/vxs/{name}", 0o755)
 
 
@@ -72,13 +75,14 @@ def guest(tree):
     archive = base(tree)
     add_compiled(archive, "guest/probe.c", "xenstore")
     add_compiled(archive, "guest/flood.c", "xenstore")
-    archive.library("libgcc_s.so.1")  # opened by name when libxenstore ends its thread
-    archive.add(HERE / "guest/answer", "/vxs/answer", 0o755)
+    # glibc loads this library with dlopen() when libxenstore cancels its reader thread.
+    archive.library("libgcc_s.so.1")
+    archive.add(HERE / "guest/agent", "/vxs/agent", 0o755)
     archive.add(HERE / "guest/init", "/init", 0o755)
-    # What the guest's kernel runs when it is told to shut down.
+    # The guest kernel executes this program when it receives a shutdown request.
     archive.text("/usr/sbin/poweroff", "#!/bin/sh\nexec busybox poweroff -f\n", 0o755)
     add_modules(archive, tree, "guest", GUEST_MODULES)
-    return finish(archive, tree)
+    return add_busybox_links(archive, tree)
 
 
 def dom0(tree, boot, guest_image, daemon, scenarios):
@@ -90,7 +94,8 @@ def dom0(tree, boot, guest_image, daemon, scenarios):
     for path in DOM0_FROM_HOST:
         archive.add(path, path, 0o755)
     add_compiled(archive, "dom0/domain.c", "xenctrl", "xenstore")
-    archive.library("libgcc_s.so.1")  # opened by name when xl cancels a thread
+    # glibc loads this library with dlopen() when xl cancels a thread.
+    archive.library("libgcc_s.so.1")
     add_modules(archive, tree, "dom0", DOM0_MODULES)
     archive.add_tree(tree.file("/etc/xen"), "/etc/xen")
     archive.text("/etc/xen/xl.conf", 'autoballoon="off"\n')
@@ -114,4 +119,4 @@ def dom0(tree, boot, guest_image, daemon, scenarios):
     }
     lines = "".join(f"{name}='{value}'\n" for name, value in settings.items())
     archive.text("/vxs/settings.sh", lines)
-    return finish(archive, tree)
+    return add_busybox_links(archive, tree)

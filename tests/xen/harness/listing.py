@@ -1,28 +1,28 @@
-"""Compares a listing of the whole store with the one that the stock C daemon gave.
+"""Compares a listing of the whole store with the golden listing from C xenstored.
 
-Lines of `xenstore-ls -fp` name the guest's domid and uuid, ring references, event channels, and
-times, which differ from run to run; they are replaced by words. What then still differs is either
-a line of the list of intended differences, which gives the reason, or a failure.
+The output of `xenstore-ls -fp` contains values that vary between runs: the guest's domid and UUID,
+ring references, event channels and times. These are replaced with placeholders. Any remaining
+difference is a failure unless golden/intended-differences lists it with a reason.
 """
 
 import re
 from pathlib import Path
 
 LINE = re.compile(r'^(/\S*) = "(.*)"\s+\(([^)]*)\)$')
-# A number is a domid where one of these stands before it.
+# A number that follows one of these path components is a domid.
 BEFORE_DOMID = "domain|libxl|vbd|console|device-model"
-# Values that no two runs have in common, by the last part of the path.
+# Names of the nodes whose values vary between runs.
 VOLATILE = re.compile(
     r"^(ring-ref|event-channel|port|tty|pid|start_time|physical-device"
     r"|physical-device-path|node)$"
 )
-# Values that are the guest's domid.
+# Paths of the nodes whose value is the guest's domid.
 DOMID = re.compile(r"/(domid|frontend-id)$")
 DIFFERENCE = re.compile(r"^([a-z]+): ([-+]) (\S+) \| (.+)$")
 
 
 def normalise(lines, domid, vm_path):
-    """Lines without what differs between runs, sorted (siblings come in the order of creation)."""
+    """Replaces run-specific values and sorts the lines, since siblings are in creation order."""
     uuid = vm_path.rsplit("/", 1)[-1]
     result = []
     for line in lines:
@@ -30,8 +30,8 @@ def normalise(lines, domid, vm_path):
         if not match:
             continue
         path, value, permissions = match.groups()
-        path = named(path, domid, uuid)
-        value = named(value, domid, uuid)
+        path = replace_ids(path, domid, uuid)
+        value = replace_ids(value, domid, uuid)
         if VOLATILE.match(path.rsplit("/", 1)[-1]):
             value = "<volatile>"
         elif DOMID.search(path) and value == domid:
@@ -41,31 +41,34 @@ def normalise(lines, domid, vm_path):
     return sorted(result)
 
 
-def named(text, domid, uuid):
+def replace_ids(text, domid, uuid):
     text = text.replace(uuid, "<uuid>")
     return re.sub(rf"\b({BEFORE_DOMID})/{domid}(?=/|$)", r"\1/<domid>", text)
 
 
-def intended(file, daemon):
-    """Intended differences of that daemon: {(sign, path)}; each line must give its reason."""
+def load_intended_differences(file, daemon):
+    """Returns the daemon's intended differences as a set of (sign, path) pairs.
+
+    Raises ValueError if a line is malformed or gives no reason.
+    """
     differences = set()
     for line in Path(file).read_text("utf-8").splitlines():
         if not line or line.startswith("#"):
             continue
         match = DIFFERENCE.match(line)
         if not match:
-            raise ValueError(f"{file}: not 'DAEMON: +|- PATH | REASON': {line}")
+            raise ValueError(f"{file}: invalid line '{line}': expected 'DAEMON: +|- PATH | REASON'")
         name, sign, path, _ = match.groups()
         if name == daemon:
             differences.add((sign, path))
     return differences
 
 
-def compare(golden, found, allowed):
-    """Complaints: lines only in one of the two that no intended difference covers."""
-    complaints = []
-    for sign, only in (("-", set(golden) - set(found)), ("+", set(found) - set(golden))):
-        for line in sorted(only):
+def compare(golden, actual, allowed):
+    """Returns the missing (-) and extra (+) lines of `actual` that are not in `allowed`."""
+    differences = []
+    for sign, lines in (("-", set(golden) - set(actual)), ("+", set(actual) - set(golden))):
+        for line in sorted(lines):
             if (sign, line.split(" = ", 1)[0]) not in allowed:
-                complaints.append(f"{sign} {line}")
-    return complaints
+                differences.append(f"{sign} {line}")
+    return differences

@@ -1,14 +1,14 @@
-"""The lines by which dom0 reports on the serial console, and the judge that reads them.
+"""Parses and evaluates the result markers that dom0 prints on the serial console.
 
     @vxs TIME begin SCENARIO
     @vxs TIME check NAME ok|FAILED [DETAIL]
     @vxs TIME end SCENARIO
     @vxs TIME done
-    @vxs-text NAME LINE          a file, line by line
+    @vxs-text NAME LINE          one line of the text NAME
 
-TIME is dom0's uptime in seconds. A scenario passes if it began and ended and each check that its
-script declares in "# checks:" lines was reported once, as ok, and nothing else was. A line
-"# checks with DAEMON:" declares checks that the script runs only with that daemon (vxs, c, ocaml).
+TIME is dom0's uptime in seconds. A scenario passes if it has begin and end markers, every check
+declared in its "# checks:" lines is reported exactly once as ok, and no other check is reported. A
+"# checks with DAEMON:" line declares checks that run only with that daemon (vxs, c or ocaml).
 """
 
 import re
@@ -22,7 +22,7 @@ TEXT = re.compile(r"@vxs-text (\S+) (.*)$")
 
 @dataclass(frozen=True)
 class Scenario:
-    """A script for dom0 and the checks it promises."""
+    """A script that runs in dom0, and the checks that it declares."""
 
     name: str
     script: Path
@@ -31,13 +31,13 @@ class Scenario:
     @classmethod
     def load(cls, script, daemon="vxs"):
         declaration = rf"^# checks(?: with {daemon})?: (.*)$"
-        promised = re.findall(declaration, script.read_text("utf-8"), re.MULTILINE)
-        return cls(script.stem, script, tuple(" ".join(promised).split()))
+        declared = re.findall(declaration, script.read_text("utf-8"), re.MULTILINE)
+        return cls(script.stem, script, tuple(" ".join(declared).split()))
 
 
 @dataclass
 class Verdict:
-    """`reasons` is empty for a scenario that passed. Times are dom0's uptime."""
+    """The result of a scenario. `reasons` is empty if it passed. Times are dom0's uptime."""
 
     name: str
     begin: float | None = None
@@ -50,24 +50,24 @@ def is_marker(line):
     return MARKER.search(line) is not None
 
 
-def text(lines, name):
-    """The file that dom0 sent under `name`, as a list of lines."""
-    found = (TEXT.search(line) for line in lines)
-    return [match.group(2) for match in found if match and match.group(1) == name]
+def extract_text(lines, name):
+    """Returns the lines of the text that dom0 sent as `name`."""
+    matches = (TEXT.search(line) for line in lines)
+    return [match.group(2) for match in matches if match and match.group(1) == name]
 
 
 def collect(lines):
-    """Verdicts by scenario, still without judgement, and whether the last marker came."""
+    """Returns the unevaluated verdicts by scenario name, and whether "done" was reported."""
     verdicts, current, done = {}, None, False
     for line in lines:
         match = MARKER.search(line)
         if not match:
             continue
-        time, kind, rest = float(match.group(1)), match.group(2), match.group(3) or ""
+        time, kind, argument = float(match.group(1)), match.group(2), match.group(3) or ""
         if kind == "begin":
-            current = verdicts[rest] = Verdict(rest, begin=time)
+            current = verdicts[argument] = Verdict(argument, begin=time)
         elif kind == "check" and current:
-            name, result, *detail = rest.split(" ", 2)
+            name, result, *detail = argument.split(" ", 2)
             current.checks.append((time, name, result == "ok", " ".join(detail)))
         elif kind == "end" and current:
             current.end, current = time, None
@@ -76,27 +76,29 @@ def collect(lines):
     return verdicts, done
 
 
-def reasons_against(verdict, scenario):
+def failure_reasons(verdict, scenario):
     if verdict.begin is None:
-        return ["never began"]
-    reasons = [f"{name} failed {detail}".rstrip() for _, name, ok, detail in verdict.checks if not ok]
+        return ["did not start"]
+    reasons = [
+        f"{name} failed {detail}".rstrip() for _, name, ok, detail in verdict.checks if not ok
+    ]
     seen = Counter(name for _, name, _, _ in verdict.checks)
     reasons += [f"{name} was not reported" for name in scenario.checks if not seen[name]]
     reasons += [f"{name} was reported {count} times" for name, count in seen.items() if count > 1]
     reasons += [f"{name} is not declared" for name in seen if name not in scenario.checks]
     if verdict.end is None:
-        reasons.append("never ended")
+        reasons.append("did not finish")
     return reasons
 
 
-def judge(scenarios, lines, trouble=None):
-    """One verdict per scenario, in order; what went wrong with the whole run counts for the last."""
+def evaluate(scenarios, lines, run_error=None):
+    """Returns one verdict per scenario, in order. An incomplete run fails the last scenario."""
     verdicts, done = collect(lines)
-    judged = []
+    results = []
     for scenario in scenarios:
         verdict = verdicts.get(scenario.name, Verdict(scenario.name))
-        verdict.reasons = reasons_against(verdict, scenario)
-        judged.append(verdict)
+        verdict.reasons = failure_reasons(verdict, scenario)
+        results.append(verdict)
     if not done:
-        judged[-1].reasons.append(trouble or "the console ended without the last marker")
-    return judged
+        results[-1].reasons.append(run_error or "console output ended before the 'done' marker")
+    return results

@@ -1,7 +1,7 @@
-"""Fetches the Debian packages of Xen, the kernels and the tools, and keeps them unpacked in a cache.
+"""Downloads the Debian packages of Xen, the kernels and the tools, and unpacks them into a cache.
 
-apt chooses the versions and checks signatures and sums. Nothing is installed, and no package's
-scripts run. The cache is filled once; a run with a filled cache needs no network.
+apt selects the versions and verifies signatures and checksums. The packages are not installed, and
+their maintainer scripts do not run. Once the cache is populated, no network access is needed.
 """
 
 import contextlib
@@ -15,11 +15,13 @@ from pathlib import Path
 
 from .errors import SetupError
 
-# That of this release of Debian, such as "4.17".
+# The Xen version in the host's Debian release, such as "4.17".
 XEN = subprocess.check_output(
-    ["bash", "-c", '. tools/packages.sh && echo -n "$xen"'], cwd=Path(__file__).parents[3], text=True
+    ["bash", "-c", '. tools/packages.sh && echo -n "$xen"'],
+    cwd=Path(__file__).parents[3],
+    text=True,
 )
-# dom0 has real disks and loop devices; the cloud kernel, smaller, does for guests.
+# dom0 needs the full kernel for disk and loop devices. Guests use the smaller cloud kernel.
 KERNELS = {"dom0": "linux-image-amd64", "guest": "linux-image-cloud-amd64"}
 PACKAGES = [
     "busybox-static",
@@ -42,7 +44,7 @@ PACKAGES = [
 
 
 def default_cache():
-    """Outside any checkout, where XDG says that caches lie."""
+    """Returns the cache directory under XDG_CACHE_HOME, which all checkouts share."""
     base = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
     return Path(base) / "vxenstored-xen"
 
@@ -50,37 +52,39 @@ def default_cache():
 def apt(*command):
     environment = {**os.environ, "LC_ALL": "C", "DEBIAN_FRONTEND": "noninteractive"}
     try:
-        done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        result = subprocess.run(
+            command, env=environment, capture_output=True, text=True, check=False
+        )
     except FileNotFoundError as error:
-        raise SetupError(f"{command[0]} is missing: this test needs Debian 12 or 13") from error
-    if done.returncode != 0:
-        complaint = "\n  ".join(done.stderr.strip().splitlines()[-5:])
-        raise SetupError(f"{' '.join(command[:3])} … failed:\n  {complaint}")
-    return done.stdout
+        raise SetupError(f"cannot run {command[0]}: this test needs Debian 12 or 13") from error
+    if result.returncode != 0:
+        details = "\n  ".join(result.stderr.strip().splitlines()[-5:])
+        raise SetupError(f"{' '.join(command[:3])} ... failed:\n  {details}")
+    return result.stdout
 
 
 def install_host_tools(root):
-    """What runs on the host itself; a table of the packages is in tools/packages.sh."""
+    """Installs QEMU and the other host tools listed in xen_packages in tools/packages.sh."""
     script = '. tools/packages.sh && install_missing "${xen_packages[@]}"'
-    done = subprocess.run(["bash", "-c", script], cwd=root, check=False)
-    if done.returncode != 0:
+    result = subprocess.run(["bash", "-c", script], cwd=root, check=False)
+    if result.returncode != 0:
         raise SetupError(
-            "QEMU and its helpers could not be installed (xen_packages in tools/packages.sh): "
-            "the first run needs root and a network"
+            "cannot install QEMU and the other host tools (xen_packages in tools/packages.sh): "
+            "the first run needs root and network access"
         )
 
 
 class PackageTree:
-    """The packages unpacked below one directory, as if it were the root of a Debian system."""
+    """A directory of unpacked packages, laid out like the root of a Debian system."""
 
     def __init__(self, root):
         self.root = root
 
     def file(self, path):
-        for place in (self.root, self.root / "usr"):  # where Debian 13 has /bin and /lib
-            if (found := place / path.lstrip("/")).exists():
-                return found
-        raise SetupError(f"{path} is in none of the unpacked packages ({self.root})")
+        for prefix in (self.root, self.root / "usr"):  # Debian 13 has /bin and /lib under /usr.
+            if (candidate := prefix / path.lstrip("/")).exists():
+                return candidate
+        raise SetupError(f"cannot find {path} in the unpacked packages ({self.root})")
 
     def kernel_version(self, role):
         cloud = role == "guest"
@@ -88,19 +92,19 @@ class PackageTree:
             version = image.name.removeprefix("vmlinuz-")
             if ("-cloud-" in version) == cloud:
                 return version
-        raise SetupError(f"no kernel for {role} among the unpacked packages")
+        raise SetupError(f"cannot find the {role} kernel in the unpacked packages")
 
     def module(self, role, name):
-        """The bytes that the kernel loads."""
-        for found in self.file(f"/lib/modules/{self.kernel_version(role)}").rglob(f"{name}.ko*"):
-            data = found.read_bytes()
-            return lzma.decompress(data) if found.suffix == ".xz" else data
-        raise SetupError(f"the kernel of {role} has no module {name}")
+        """Returns the decompressed contents of a kernel module."""
+        for path in self.file(f"/lib/modules/{self.kernel_version(role)}").rglob(f"{name}.ko*"):
+            data = path.read_bytes()
+            return lzma.decompress(data) if path.suffix == ".xz" else data
+        raise SetupError(f"cannot find module {name} for the {role} kernel")
 
 
 @contextlib.contextmanager
 def locked(cache):
-    """One run at a time fills the cache; the others wait and find it filled."""
+    """Locks the cache, so that concurrent runs do not populate it at the same time."""
     cache.mkdir(parents=True, exist_ok=True)
     with open(cache / "lock", "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -108,19 +112,19 @@ def locked(cache):
 
 
 def kernel_package(meta):
-    """The package that the meta package stands for today, such as linux-image-6.1.0-13-amd64."""
-    found = re.search(r"Depends: (linux-image-\d\S*)", apt("apt-cache", "depends", meta))
-    if not found:
-        raise SetupError(f"apt does not know {meta}; has apt-get update ever run?")
-    return found.group(1)
+    """Returns the package that a metapackage depends on, such as linux-image-6.1.0-13-amd64."""
+    match = re.search(r"Depends: (linux-image-\d\S*)", apt("apt-cache", "depends", meta))
+    if not match:
+        raise SetupError(f"cannot resolve package {meta}: run 'apt-get update' first")
+    return match.group(1)
 
 
-def fetch(cache, say):
+def fetch(cache, report):
     downloads, unpacked = cache / "downloads", cache / "unpacking"
     for directory in (downloads, unpacked):
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir()
-    say("downloading Xen and two kernels, about 150 MB, once")
+    report("downloading Xen and two kernels into the cache (about 150 MB)")
     if os.geteuid() == 0:
         apt("apt-get", "update", "-q")
     names = PACKAGES + [kernel_package(meta) for meta in KERNELS.values()]
@@ -132,23 +136,23 @@ def fetch(cache, say):
     return unpacked
 
 
-def prepare(cache, refresh, say):
-    """The package tree in `cache`, fetched first where it is missing or `refresh` says so."""
+def prepare(cache, refresh, report):
+    """Returns the package tree. Downloads it if `refresh` is set or the cache is incomplete."""
     with locked(cache):
         root, stamp = cache / "packages", cache / "complete"
-        wanted = "\n".join(PACKAGES + list(KERNELS.values()))
-        if refresh or not stamp.exists() or stamp.read_text("ascii") != wanted:
+        package_list = "\n".join(PACKAGES + list(KERNELS.values()))
+        if refresh or not stamp.exists() or stamp.read_text("ascii") != package_list:
             stamp.unlink(missing_ok=True)
             try:
-                unpacked = fetch(cache, say)
+                unpacked = fetch(cache, report)
             except SetupError as error:
                 raise SetupError(
-                    f"{error}\nThe packages are not in the cache ({cache}), and without a network "
-                    "they cannot be fetched."
+                    f"{error}\nhint: the packages are not in the cache ({cache}); "
+                    "downloading them needs network access"
                 ) from error
             shutil.rmtree(root, ignore_errors=True)
             unpacked.rename(root)
-            for old in cache.glob("*.elf"):
-                old.unlink()
-            stamp.write_text(wanted, "ascii")
+            for stale in cache.glob("*.elf"):
+                stale.unlink()
+            stamp.write_text(package_list, "ascii")
         return PackageTree(root)

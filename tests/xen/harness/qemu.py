@@ -1,4 +1,4 @@
-"""Runs QEMU in software emulation with a time limit, and keeps every line of the serial console."""
+"""Runs QEMU in software emulation with a timeout, and records the serial console."""
 
 import os
 import re
@@ -9,9 +9,9 @@ from dataclasses import dataclass
 
 from . import markers
 
-# SMAP kills dom0 at its first return to user space, and with XSAVE user space is corrupted at
-# random: both are faults of QEMU 7.2's emulation, not of what is tested here.
-PROCESSOR = "max,-smap"
+# Work around two emulation bugs in QEMU 7.2: SMAP crashes dom0 on its first return to user space,
+# and XSAVE randomly corrupts user space (hence xsave=0 below).
+CPU_MODEL = "max,-smap"
 MEMORY_MB = 4096
 DOM0_MEMORY_MB = 1024
 XEN_ARGUMENTS = [
@@ -27,15 +27,17 @@ XEN_ARGUMENTS = [
     "xsave=0",
 ]
 KERNEL_ARGUMENTS = ["console=hvc0", "quiet", "loglevel=4", "mitigations=off", "nokaslr"]
-# After one of these nothing more comes.
-DEAD = re.compile(r"Kernel panic|\(XEN\) Panic on CPU|Domain 0 (crashed|shutdown)|Attempted to kill")
+# Console messages that indicate that the emulated machine has stopped.
+FATAL_MESSAGE = re.compile(
+    r"Kernel panic|\(XEN\) Panic on CPU|Domain 0 (crashed|shutdown)|Attempted to kill"
+)
 
 
 @dataclass
 class Outcome:
-    """Why it ended (None: by itself), after how long, and what the console said."""
+    """The result of a run: the error (None if there was none), duration and console lines."""
 
-    trouble: str | None
+    error: str | None
     seconds: float
     lines: list
 
@@ -44,7 +46,7 @@ def command(boot, image):
     kernel = " ".join([str(boot["dom0"]), "rdinit=/init", *KERNEL_ARGUMENTS])
     return [
         "qemu-system-x86_64",
-        *("-accel", "tcg", "-machine", "pc", "-cpu", PROCESSOR, "-smp", "1"),
+        *("-accel", "tcg", "-machine", "pc", "-cpu", CPU_MODEL, "-smp", "1"),
         *("-m", str(MEMORY_MB), "-display", "none", "-net", "none", "-monitor", "none"),
         *("-no-reboot", "-serial", "stdio"),
         *("-kernel", str(boot["xen"]), "-append", " ".join(XEN_ARGUMENTS)),
@@ -52,37 +54,37 @@ def command(boot, image):
     ]
 
 
-def processor_seconds(pid):
-    """What the process has used so far: on a busy machine it tells more than the wall clock."""
+def cpu_seconds(pid):
+    """Returns the process's CPU time, which depends less on host load than elapsed time does."""
     with open(f"/proc/{pid}/stat", encoding="ascii") as stat:
         fields = stat.read().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def lines_until(process, deadline):
-    """Lines as they come; ends with the stream, or at the deadline with None."""
-    rest = b""
+def read_lines(process, deadline):
+    """Yields output lines until end of file. At the deadline, yields None and stops."""
+    partial = b""
     with selectors.DefaultSelector() as selector:
         selector.register(process.stdout, selectors.EVENT_READ)
         while True:
-            left = deadline - time.monotonic()
-            if left <= 0 or not selector.select(left):
+            remaining = deadline - time.monotonic()
+            if remaining <= 0 or not selector.select(remaining):
                 yield None
                 return
             data = os.read(process.stdout.fileno(), 65536)
             if not data:
                 return
-            *complete, rest = (rest + data).split(b"\n")
+            *complete, partial = (partial + data).split(b"\n")
             for line in complete:
                 yield line.replace(b"\r", b"").decode("utf-8", "backslashreplace")
 
 
-def run(boot, image, limit, log, echo):
-    """Boots, copies the console to `log`, shows markers by `echo`.
+def run(boot, image, timeout, log, echo):
+    """Boots the machine, copies its console to `log` and passes each marker line to `echo`.
 
-    Each line of the log begins with the seconds since the start and those that QEMU computed.
+    Each log line starts with the elapsed time and QEMU's CPU time, in seconds.
     """
-    begin = time.monotonic()
+    start = time.monotonic()
     process = subprocess.Popen(
         command(boot, image),
         stdin=subprocess.DEVNULL,
@@ -90,22 +92,22 @@ def run(boot, image, limit, log, echo):
         stderr=subprocess.STDOUT,
         start_new_session=True,
     )
-    lines, trouble, deadline = [], None, begin + limit
+    lines, error, deadline = [], None, start + timeout
     try:
-        for line in lines_until(process, deadline):
+        for line in read_lines(process, deadline):
             if line is None:
-                trouble = trouble or f"not finished after {limit} s"
+                error = error or f"timed out after {timeout} s"
                 break
-            used = processor_seconds(process.pid)
-            log.write(f"{time.monotonic() - begin:7.2f} {used:7.2f} {line}\n")
+            cpu_time = cpu_seconds(process.pid)
+            log.write(f"{time.monotonic() - start:7.2f} {cpu_time:7.2f} {line}\n")
             log.flush()
             lines.append(line)
             if markers.is_marker(line):
                 echo(line)
-            if DEAD.search(line) and not trouble:
-                trouble = f"the emulated machine died: {line.strip()}"
-                deadline = min(deadline, time.monotonic() + 3)  # a backtrace may follow
+            if FATAL_MESSAGE.search(line) and not error:
+                error = f"the emulated machine stopped: {line.strip()}"
+                deadline = min(deadline, time.monotonic() + 3)  # A backtrace may follow.
     finally:
         process.kill()
         process.wait()
-    return Outcome(trouble, time.monotonic() - begin, lines)
+    return Outcome(error, time.monotonic() - start, lines)

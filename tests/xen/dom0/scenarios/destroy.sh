@@ -1,14 +1,14 @@
-# A guest is destroyed: watchers of @releaseDomain hear of it, its nodes and its back-end's go.
-# checks: guest answers destroyed release-announced gone back-end-gone
+# Destroying a guest fires @releaseDomain and removes the guest's nodes and backend nodes.
+# checks: guest guest-replies destroyed release-event gone backend-gone
 # shellcheck shell=dash
 
-check guest ensure alpha /tmp/alpha.img || exit
+check guest ensure_guest alpha /tmp/alpha.img || exit
 id=$(domid alpha)
-check answers answers alpha 'ping 8' pong
+check guest-replies expect_reply alpha 'ping 8' pong
 timeout -s KILL 100 xenstore-watch -s -n 2 @releaseDomain >/tmp/releases &
-releases=$!
+watcher=$!
 sleep 1
 check destroyed xl destroy alpha
-check release-announced wait "$releases"
-check gone within 30 gone "$id"
-check back-end-gone within 30 not exists "$(tree_of 0)/backend/vbd/$id"
+check release-event wait "$watcher"
+check gone within 30 domain_gone "$id"
+check backend-gone within 30 not exists "$(domain_path 0)/backend/vbd/$id"

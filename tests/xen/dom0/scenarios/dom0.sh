@@ -1,17 +1,17 @@
-# dom0 comes up: the daemon answers, the kernel's ring works, the tool stack finds its nodes.
-# checks: daemon-answers toolstack-initialised kernel-ring console-daemon xl-list
+# Starts the daemon and xenconsoled, and checks that the socket, dom0's ring and the toolstack work.
+# checks: daemon-responds toolstack-initialised kernel-ring console-daemon xl-list
 # shellcheck shell=dash
 
-listed() { xl list | tee /dev/stderr | grep -q '^Domain-0  *0 '; }
-# The kernel's device, and so dom0's ring, instead of the socket.
-through_the_ring() {
+is_listed() { xl list | tee /dev/stderr | grep -q '^Domain-0  *0 '; }
+# Reads through the kernel's xenbus device, which uses dom0's ring instead of the socket.
+read_via_ring() {
   [ "$(XENSTORED_PATH=/dev/xen/xenbus timeout -s KILL 20 xenstore-read domid)" = 0 ]
 }
 
-check daemon-answers start_daemon || exit
+check daemon-responds start_daemon || exit
 check toolstack-initialised xen-init-dom0
-check kernel-ring through_the_ring
+check kernel-ring read_via_ring
 check console-daemon start_consoled
-# One processor for all: guests that boot must not starve dom0.
+# All domains share one CPU. Raise dom0's weight so that booting guests do not starve it.
 xl sched-credit2 -d 0 -w 4096
-check xl-list listed
+check xl-list is_listed

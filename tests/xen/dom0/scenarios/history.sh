@@ -1,42 +1,44 @@
-# The life of a guest that is over, as the history tells it: who did what, newest first.
-# checks: guest-is-gone log-printed created written-by-dom0 written-by-the-guest removed in-order
+# `vxs log` shows the changes to the nodes of a destroyed guest, newest first, and attributes each
+# change to the right domain.
+# checks: guest-destroyed log-printed created written-by-dom0 written-by-guest removed in-order
 # shellcheck shell=dash
 
-tells() { grep -q "^$1\$" /tmp/history; }
-# "WHO SIGN PATH" for each node that a change made (+), wrote (~) or removed (-), in /tmp/history.
-# History follows the store within a second or so.
-complete() {
-  : >/tmp/complaints
-  for who in 0 "$id"; do
-    vxs log --domain "$who" -p "$tree" 2>>/tmp/complaints |
-      sed -n "s/^    \([-+~]\) \([^ :]*\).*/dom$who \1 \2/p"
+log_contains() { grep -q "^$1\$" /tmp/history; }
+# Writes a line "DOMAIN SIGN PATH" to /tmp/history for each node that was created (+), written (~)
+# or removed (-). Fails until the guest's removal appears; the history lags by about a second.
+log_has_removal() {
+  : >/tmp/errors
+  for author in 0 "$id"; do
+    vxs log --domain "$author" -p "$path" 2>>/tmp/errors |
+      sed -n "s/^    \([-+~]\) \([^ :]*\).*/dom$author \1 \2/p"
   done >/tmp/history
-  tells "dom0 - $tree"
+  log_contains "dom0 - $path"
 }
-printed() {
-  within 20 complete || {
-    cat /tmp/complaints
+wait_for_log() {
+  within 20 log_has_removal || {
+    cat /tmp/errors
     return 1
   }
 }
 created_before_removed() {
-  [ "$(grep -E "^dom0 [-+] $tree\$" /tmp/history | tr '\n' ' ')" = "dom0 - $tree dom0 + $tree " ]
+  [ "$(grep -E "^dom0 [-+] $path\$" /tmp/history | tr '\n' ' ')" = "dom0 - $path dom0 + $path " ]
 }
 
-# A guest of an earlier scenario, if there was one: in a full run it lived through a kill -9.
-live_and_go() {
-  ensure alpha || return
+# Needed only if no earlier scenario destroyed a guest. In a full run, the guest from kill9 is used,
+# so the log spans a daemon crash.
+create_and_destroy() {
+  ensure_guest alpha || return
   id=$(domid alpha)
-  answers alpha 'ping 9' pong && xl destroy alpha && within 30 gone "$id"
+  expect_reply alpha 'ping 9' pong && xl destroy alpha && within 30 domain_gone "$id"
 }
 
-check guest-is-gone eval '[ -s /tmp/gone ] || live_and_go'
-id=$(cat /tmp/gone)
-tree=$(tree_of "$id")
-check log-printed printed
-check created tells "dom0 + $tree/name"
-check written-by-dom0 tells "dom0 [+~] $tree/data/question"
-check written-by-the-guest tells "dom$id [+~] $tree/data/answer"
-check removed tells "dom0 - $tree"
+check guest-destroyed eval '[ -s /tmp/last-destroyed ] || create_and_destroy'
+id=$(cat /tmp/last-destroyed)
+path=$(domain_path "$id")
+check log-printed wait_for_log
+check created log_contains "dom0 + $path/name"
+check written-by-dom0 log_contains "dom0 [+~] $path/data/request"
+check written-by-guest log_contains "dom$id [+~] $path/data/reply"
+check removed log_contains "dom0 - $path"
 check in-order created_before_removed
-vxs log "$tree" | text history
+vxs log "$path" | send_text history

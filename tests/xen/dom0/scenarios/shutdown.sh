@@ -1,8 +1,8 @@
-# dom0 asks a guest to shut down; it does, and nothing of it stays in the store.
+# A guest shuts down at dom0's request, and its nodes are removed.
 # checks: guest shut-down gone
 # shellcheck shell=dash
 
-check guest ensure alpha /tmp/alpha.img
+check guest ensure_guest alpha /tmp/alpha.img
 id=$(domid alpha)
 check shut-down xl shutdown -w alpha
-check gone within 30 gone "$id"
+check gone within 30 domain_gone "$id"

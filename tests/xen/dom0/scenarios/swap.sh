@@ -1,68 +1,73 @@
-# Hot swap with a guest: the daemon that dom0 has becomes the other one, the packaged C daemon or this
-# build, by a live update; and that one becomes the first again. Nobody else is told.
+# Hot swap while a guest is running. A live update replaces vxenstored with the packaged C
+# xenstored, or vice versa, and a second live update switches back. No client is notified or
+# restarted.
 # checks: guest
-# checks: there there-same-process there-same-store there-port-kept there-request-answered
-# checks: there-old-watch there-guest-answers there-kernel-ring there-xl-list there-console-daemon
-# checks: there-disk-attached there-new-guest there-new-guest-gone
-# checks: back back-same-process back-same-store back-port-kept back-request-answered
-# checks: back-old-watch back-guest-answers back-kernel-ring back-xl-list back-console-daemon
-# checks: back-disk-attached back-new-guest back-new-guest-gone
+# checks: forward forward-same-process forward-same-store forward-port-kept
+# checks: forward-request-completed forward-old-watch forward-guest-replies forward-kernel-ring
+# checks: forward-xl-list forward-console-daemon forward-disk-attached forward-new-guest
+# checks: forward-new-guest-gone back back-same-process back-same-store back-port-kept
+# checks: back-request-completed back-old-watch back-guest-replies back-kernel-ring back-xl-list
+# checks: back-console-daemon back-disk-attached back-new-guest back-new-guest-gone
 # checks: old-guest-shut-down old-guest-gone
 # shellcheck shell=dash disable=SC2154
 
-running() { readlink "/proc/$(daemon_pid)/exe"; }
-becomes() {
-  timeout -s KILL 60 xenstore-control live-update "$1" && daemon_answers && [ "$(running)" = "$1" ]
+daemon_binary() { readlink "/proc/$(daemon_pid)/exe"; }
+update_to() {
+  timeout -s KILL 60 xenstore-control live-update "$1" && daemon_responds &&
+    [ "$(daemon_binary)" = "$1" ]
 }
-# Of a guest: its store's and its console's are the first.
-port_of() { lsevtchn "$1" | head -n 2; }
-guest_wrote() { [ "$(xs read "$(tree_of "$id")/data/later")" = "$1" ]; }
-listed() { xl list | tee /dev/stderr | grep -q '^alpha '; }
-through_the_ring() {
+# Prints a guest's first two event channels, which are those for Xenstore and the console.
+event_channels() { lsevtchn "$1" | head -n 2; }
+guest_wrote() { [ "$(xs read "$(domain_path "$id")/data/delayed")" = "$1" ]; }
+is_listed() { xl list | tee /dev/stderr | grep -q '^alpha '; }
+read_via_ring() {
   [ "$(XENSTORED_PATH=/dev/xen/xenbus timeout -s KILL 20 xenstore-read domid)" = 0 ]
 }
 
-# swap PREFIX PROGRAM NUMBER DEVICE: NUMBER makes questions and disks new ones.
+# swap PREFIX BINARY NUMBER DEVICE: switches to BINARY and runs the checks. NUMBER makes the
+# requests and the name of the new guest unique. DEVICE is the disk to attach.
 swap() {
-  trees "$id" >/tmp/before
-  port=$(port_of "$id")
+  list_nodes "$id" >/tmp/before
+  ports=$(event_channels "$id")
   pid=$(daemon_pid)
   consoled=$(cat /run/xen/xenconsoled.pid)
-  timeout -s KILL 120 xenstore-watch -s -n 2 "$(tree_of "$id")/data/old" >/tmp/events &
+  timeout -s KILL 120 xenstore-watch -s -n 2 "$(domain_path "$id")/data/old" >/tmp/events &
   watcher=$!
-  # The guest writes 4 s later: when nobody is there, or soon after.
-  ask alpha "later $3"
+  # The guest writes 4 s later, which is during the swap or shortly after it.
+  guest_request alpha "delayed-write $3"
   sleep 3
-  check "$1" becomes "$2" || exit
+  check "$1" update_to "$2" || exit
   check "$1-same-process" [ "$(daemon_pid)" = "$pid" ]
-  check "$1-same-store" same_trees "$id" /tmp/before
-  port_of "$id"
-  check "$1-port-kept" [ "${port:-none}" = "$(port_of "$id")" ]
-  check "$1-request-answered" within 30 guest_wrote "$3"
-  xs write "$(tree_of "$id")/data/old" "$3"
+  check "$1-same-store" nodes_unchanged "$id" /tmp/before
+  event_channels "$id"
+  check "$1-port-kept" [ "${ports:-none}" = "$(event_channels "$id")" ]
+  check "$1-request-completed" within 30 guest_wrote "$3"
+  xs write "$(domain_path "$id")/data/old" "$3"
   check "$1-old-watch" wait "$watcher"
-  check "$1-guest-answers" answers alpha "ping $3" pong
-  check "$1-kernel-ring" through_the_ring
-  check "$1-xl-list" listed
+  check "$1-guest-replies" expect_reply alpha "ping $3" pong
+  check "$1-kernel-ring" read_via_ring
+  check "$1-xl-list" is_listed
   check "$1-console-daemon" \
     eval 'kill -0 "$consoled" && [ "$(cat /run/xen/xenconsoled.pid)" = "$consoled" ]'
-  check "$1-disk-attached" attach alpha "$3" "$4"
-  check "$1-new-guest" create "guest$3"
-  new=$(domid "guest$3")
+  check "$1-disk-attached" attach_disk alpha "$3" "$4"
+  check "$1-new-guest" create_guest "guest$3"
+  new_id=$(domid "guest$3")
   xl destroy "guest$3"
-  check "$1-new-guest-gone" within 30 gone "$new"
+  check "$1-new-guest-gone" within 30 domain_gone "$new_id"
 }
 
-check guest ensure alpha || exit
+check guest ensure_guest alpha || exit
 id=$(domid alpha)
-first=$(running)
-# By now the daemon has become what it will be: the file that a link may name.
+original=$(daemon_binary)
+# /usr/sbin/xenstored is a symbolic link. Resolve it, because update_to compares the path with
+# /proc/PID/exe.
 case $daemon_name in
   vxs) other=$(readlink /usr/sbin/xenstored) ;;
   *) other=/usr/sbin/vxenstored ;;
 esac
-swap there "$other" 21 xvde
-swap back "$first" 22 xvdf
+swap forward "$other" 21 xvde
+swap back "$original" 22 xvdf
 check old-guest-shut-down xl shutdown -w alpha
-# By the xl that has waited for its end since before both.
-check old-guest-gone within 30 gone "$id"
+# The clean-up is done by the xl process that created the guest. Its socket connection and its watch
+# predate both swaps.
+check old-guest-gone within 30 domain_gone "$id"

@@ -1,22 +1,24 @@
-# dom0 and a guest find each other's vchan by the store, whoever is the server.
-# checks: guest dom0-serves guest-hears-server dom0-hears-client dom0-hears-server guest-hears-client
+# dom0 and a guest set up a vchan through Xenstore, first with dom0 and then with the guest as the
+# server.
+# checks: guest dom0-listening guest-client-receives dom0-server-receives
+# checks: dom0-client-receives guest-server-receives
 # shellcheck shell=dash
 
 vchan() { timeout -s KILL 60 /vxs/vchan "$@"; }
 
-check guest ensure alpha /tmp/alpha.img || exit
+check guest ensure_guest alpha /tmp/alpha.img || exit
 id=$(domid alpha)
 
-place=$(tree_of 0)/data/vchan/$id
-vchan server "$id" "$place" from-dom0 >/tmp/heard &
-check dom0-serves within 20 exists "$place/event-channel"
-check guest-hears-server answers alpha "vchan 1 client $place" from-dom0
+path=$(domain_path 0)/data/vchan/$id
+vchan server "$id" "$path" from-dom0 >/tmp/received &
+check dom0-listening within 20 exists "$path/event-channel"
+check guest-client-receives expect_reply alpha "vchan 1 client $path" from-dom0
 wait
-check dom0-hears-client grep -qx from-the-guest /tmp/heard
+check dom0-server-receives grep -qx from-guest /tmp/received
 
-place=$(tree_of "$id")/data/vchan
-answers alpha "vchan 2 server $place" from-dom0 &
-asking=$!
-within 20 exists "$place/event-channel"
-check dom0-hears-server [ "$(vchan client "$id" "$place" from-dom0)" = from-the-guest ]
-check guest-hears-client wait "$asking"
+path=$(domain_path "$id")/data/vchan
+expect_reply alpha "vchan 2 server $path" from-dom0 &
+request_pid=$!
+within 20 exists "$path/event-channel"
+check dom0-client-receives [ "$(vchan client "$id" "$path" from-dom0)" = from-guest ]
+check guest-server-receives wait "$request_pid"
