@@ -41,6 +41,8 @@ endif()
 
 # Checks that the files, functions and tests mentioned in the documentation exist.
 add_test(NAME documents COMMAND ${CMAKE_SOURCE_DIR}/tools/docs-check)
+# Checks that docs/reference/metrics.md lists every metric, problem and alert.
+add_test(NAME metrics_doc COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/metrics_doc_test.py)
 
 # Checks which shared libraries the daemon requires. Skipped with sanitizers, which add their own.
 if(TARGET vxenstored AND NOT VXS_SANITIZE AND NOT VXS_FUZZ)
