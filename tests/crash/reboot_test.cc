@@ -113,10 +113,9 @@ TEST_P(Reboot, Bug_HistoryRecordsResetAndAllChangesOfNewBoot) {
   EXPECT_FALSE(dump().contains("/a"));
   write("/b");
   catch_up();
-  EXPECT_EQ(log(),
-            (std::vector<std::string>{"daemon: create initial tree|boot-1", "create /a v|boot-1",
-                                      "reset: empty tree at #N: host rebooted|boot-2",
-                                      "daemon: create initial tree|boot-2", "create /b v|boot-2"}));
+  EXPECT_EQ(log(), (std::vector<std::string>{"create initial tree|boot-1", "create /a v|boot-1",
+                                             "reset: empty tree at #N: host rebooted|boot-2",
+                                             "create initial tree|boot-2", "create /b v|boot-2"}));
   EXPECT_EQ(git(daemon_.history_dir(), "log --format=%B main").out.find("Gap:"), std::string::npos)
       << "a reboot must not be recorded as a gap";
   EXPECT_EQ(fsck(daemon_.history_dir()), "");

@@ -140,7 +140,7 @@ TEST(Questions, LogShowsPermissionChange) {
 TEST(Questions, LogFiltersByCommand) {
   const auto lines = lines_of(ask({"log", "--by", "fix-perms"}));
   EXPECT_EQ(lines.size(), 2U);
-  for (const std::string& line : lines) EXPECT_THAT(line, HasSubstr("fix-perms perms "));
+  for (const std::string& line : lines) EXPECT_THAT(line, HasSubstr("fix-perms: perms "));
 }
 
 TEST(Questions, LogFindsFirstUseOfValue) {

@@ -249,14 +249,15 @@ TEST_F(VxsVmTest, TerminalLogOmitsRepeatedFields) {
   };
   EXPECT_EQ(terminal({"--since", "7"}),
             "2023-11-14\r\n"
-            "22:13:22.750  #11      web1 (dom2)                   vif 0 frontend 4 Connected\r\n"
-            "        .500  #10      vif-bridge     web1 (dom2)    add vif 0\r\n"
-            "        .250  #9       web1 (dom2)                   create web1:data/x new\r\n"
-            "              #8       db (dom1)                     create db:data/x other\r\n");
+            "22:13:22.750  #11      web1 (dom2)                       vif0 frontend 4 Connected\r\n"
+            "        .500  #10      vif-bridge       web1 (dom2)      add vif0\r\n"
+            "        .250  #9       web1 (dom2)                       create web1:data/x new\r\n"
+            "              #8       db (dom1)                         create db:data/x other\r\n");
   EXPECT_THAT(terminal({"-n", "1", "--commits"}),
               HasSubstr(log("-1 --format=%h --abbrev=10").substr(0, 10)));
-  EXPECT_THAT(terminal({"/local/domain/1"}), HasSubstr("xl             web1 (dom1)    remove\r\n"));
-  EXPECT_THAT(terminal({"--since", "10"}, "60"), HasSubstr("  vif 0 …\r\n"));
+  EXPECT_THAT(terminal({"/local/domain/1"}),
+              HasSubstr("xl               web1 (dom1)      remove\r\n"));
+  EXPECT_THAT(terminal({"--since", "10"}, "66"), HasSubstr("  vif0 fro…\r\n"));
   EXPECT_THAT(vxs({"log"}).out, Not(HasSubstr("#11"))) << "pipes get the full format";
 }
 
@@ -285,12 +286,12 @@ TEST_F(VxsVmTest, LogListsTheKeysOfSmallCommitsAndMarksErrors) {
   flush();
   const std::string error = "hotplug-error=\"" + message + '"';
   EXPECT_EQ(vxs({"log", "--oneline", "-1"}).out,
-            "#13 vif-bridge: web1 (dom2) vif 0 backend " + error + ", hotplug-status=error\n");
-  EXPECT_THAT(vxs({"--color=always", "log", "-1"}).out, HasSubstr("\x1b[31mvif 0 backend"));
+            "#13 vif-bridge: web1 (dom2) vif0 backend " + error + ", hotplug-status=error\n");
+  EXPECT_THAT(vxs({"--color=always", "log", "-1"}).out, HasSubstr("\x1b[31mvif0 backend"));
   const std::string terminal = test::run_vxs_on_terminal({"--repository", repository, "log", "-1"},
                                                          {{"NO_COLOR", "1"}, {"COLUMNS", "80"}})
                                    .out;
-  EXPECT_THAT(terminal, HasSubstr("vif-bridge     web1 (dom2)    ERROR vif 0 backend\r\n"));
+  EXPECT_THAT(terminal, HasSubstr("vif-bridge       web1 (dom2)      ERROR vif0 backend\r\n"));
   EXPECT_THAT(terminal, HasSubstr("  " + error + "\r\n"));
   EXPECT_THAT(seqs({"--grep", "vmnet[0-9]$"}), ElementsAre(13)) << "truncated in the message";
 }

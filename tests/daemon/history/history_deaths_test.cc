@@ -69,7 +69,7 @@ TEST_F(Deaths, Bug_SurvivesTruncationOfFile) {
 
 TEST_F(Deaths, InvalidFileResetsCount) {
   EXPECT_EQ(WTERMSIG(die_at(5)), SIGABRT);
-  fs::resize_file(file_, 39);
+  fs::resize_file(file_, fs::file_size(file_) - 1);
   EXPECT_EQ(at(5), 0U);
 }
 

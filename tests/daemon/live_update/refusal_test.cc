@@ -155,7 +155,7 @@ TEST_F(LiveUpdateRefused, H5_RejectsIncompatibleVersions) {
 TEST_F(LiveUpdateRefused, H5_RollsBackTruncatedBinary) {
   const std::string cut = copy_of_ours("cut");
   std::filesystem::resize_file(cut, 256 * 1024);  // keeps the ELF note and part of the code
-  expect_fall_back({cut}, "it ");
+  expect_fall_back({cut}, "the new binary ");
 }
 
 TEST_F(LiveUpdateRefused, H5_RollsBackIfJournalDiffers) {
