@@ -46,12 +46,12 @@ class Roles : public testing::Test {
 };
 
 TEST_F(Roles, DocumentedSetupRestrictsHostToItsOwnKeys) {
-  const Ended made = shell(commands_after("**2. Certificates**", ""));
+  const Ended made = shell(commands_after("### 1. Create the certificates", ""));
   ASSERT_EQ(made.exit_code, 0) << made.err;
   const auto pem = [&](const char* name) { return dir_.path() + "/" + name; };
   EtcdCluster etcd(1, {"--client-cert-auth", "--trusted-ca-file", pem("ca.pem"), "--cert-file",
                        pem("etcd1.pem"), "--key-file", pem("etcd1.key")});
-  const std::string roles = commands_after("**3. Roles**", etcd.addresses()[0]);
+  const std::string roles = commands_after("### 3. Create the users", etcd.addresses()[0]);
   const std::string environment = roles.substr(0, roles.find("\netcdctl"));
   ASSERT_THAT(environment, HasSubstr("ETCDCTL_CERT=root.pem"));
   ASSERT_TRUE(eventually([&] {
