@@ -1,5 +1,5 @@
 // Rewrites the entire history with selected values redacted. The new history is built next to the
-// existing one and then replaces it (docs/git-layout.md, "Removed values").
+// existing one and then replaces it (docs/git-layout.md, "Redaction").
 #pragma once
 
 #include <deque>

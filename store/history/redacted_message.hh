@@ -1,4 +1,4 @@
-// Removes redacted values from an existing commit message (docs/git-layout.md, "Removed values").
+// Removes redacted values from an existing commit message (docs/git-layout.md, "Redaction").
 // No I/O.
 #pragma once
 

@@ -56,7 +56,9 @@ if(TARGET vxenstored)
   set_tests_properties(json_schema PROPERTIES TIMEOUT 600 ENVIRONMENT "VXS_BUILD_DIR=${CMAKE_BINARY_DIR}")
   # Runs the quickstart demonstration, skipping its install and build steps.
   add_test(NAME quickstart COMMAND ${CMAKE_SOURCE_DIR}/tools/quickstart --exit --built ${CMAKE_BINARY_DIR})
-  set_tests_properties(quickstart PROPERTIES TIMEOUT 600)
+  # Runs the commands in docs/tutorial.md and compares their output with the tutorial's samples.
+  add_test(NAME tutorial COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tutorial_test ${CMAKE_BINARY_DIR})
+  set_tests_properties(quickstart tutorial PROPERTIES TIMEOUT 600)
 endif()
 
 # Exchanges state streams with the distribution's C xenstored, which runs on the fake Xen library.
