@@ -1,7 +1,7 @@
 // Collects the changes of over-quota guests, per path, until they are written as one aggregate
-// commit (docs/git-layout.md, "Aggregate commits"). Only the net effect is stored, so the number of paths
-// is bounded by the number of nodes that these guests may own before and after the changes. Not
-// thread-safe.
+// commit (docs/git-layout.md, "Aggregate commits"). Only the net effect is stored, so the number
+// of paths is bounded by the number of nodes that these guests may own before and after the
+// changes. Not thread-safe.
 #pragma once
 
 #include <cstdint>
